@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 /// Workers of one node that wait at the coordinator. A burst of this many messages needs nobody from the line.
-const PARKED_MAX: usize = 32;
+const POLLING_MAX: usize = 32;
 /// A shorter wait never stands in line. It could end before the line has heard of a message that is already confirmed.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
@@ -22,44 +22,44 @@ const WAIT_MIN: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(crate) struct WorkerLine {
     /// Workers that have found the queue empty, and wait at the coordinator.
-    parked: AtomicUsize,
+    polling: AtomicUsize,
     moved: Notify,
 }
 
 /// The right to ask the coordinator.
 pub(super) struct Turn {
     line: Arc<WorkerLine>,
-    is_parked: bool,
+    is_polling: bool,
     pub(super) has_stood_in_line: bool,
 }
 
 impl WorkerLine {
     /// Returns `None` if the time is over and the queue is still empty. Cancel-safe.
     pub(super) async fn wait_for_turn(self: &Arc<Self>, until: Instant) -> Option<Turn> {
-        let has_stood_in_line = self.parked.load(SeqCst) >= PARKED_MAX && until >= Instant::now() + WAIT_MIN;
+        let has_stood_in_line = self.polling.load(SeqCst) >= POLLING_MAX && until >= Instant::now() + WAIT_MIN;
         if has_stood_in_line
             && timeout_at(until, self.moved.notified()).await.is_err()
-            && self.parked.load(SeqCst) > 0
+            && self.polling.load(SeqCst) > 0
         {
             return None;
         }
-        Some(Turn { line: Arc::clone(self), is_parked: false, has_stood_in_line })
+        Some(Turn { line: Arc::clone(self), is_polling: false, has_stood_in_line })
     }
 }
 
 impl Turn {
     /// Notes that the worker has found the queue empty.
-    pub(super) fn park(&mut self) {
-        assert!(!std::mem::replace(&mut self.is_parked, true), "a turn parks once");
-        self.line.parked.fetch_add(1, SeqCst);
+    pub(super) fn begin_polling(&mut self) {
+        assert!(!std::mem::replace(&mut self.is_polling, true), "a turn begins to poll once");
+        self.line.polling.fetch_add(1, SeqCst);
     }
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        let WorkerLine { parked, moved } = &*self.line;
-        parked.fetch_sub(usize::from(self.is_parked), SeqCst);
-        if parked.load(SeqCst) < PARKED_MAX {
+        let WorkerLine { polling, moved } = &*self.line;
+        polling.fetch_sub(usize::from(self.is_polling), SeqCst);
+        if polling.load(SeqCst) < POLLING_MAX {
             // The newest workers will stay the longest. With two, a large burst doubles the workers in each round.
             moved.notify_last();
             moved.notify_last();

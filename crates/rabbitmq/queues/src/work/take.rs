@@ -187,7 +187,7 @@ impl Take {
         if !deliveries.is_empty() {
             return Ok(Assigned { deliveries, have_waited: !turn.has_stood_in_line });
         }
-        turn.park();
+        turn.begin_polling();
         Ok(Assigned { deliveries: self.while_wanted(self.wait()).await?, have_waited: false })
     }
 

@@ -43,7 +43,7 @@ impl Session {
                 let membership = joined.membership.map(|membership| self.without_hidden_names(membership));
                 return Ok(v1::JoinGroupResponse { membership, coordinator: Some(hint(coordinator)) });
             }
-            let joined = self.broker.groups().join(join).await.map_err(wait_for_place)?;
+            let joined = self.broker.groups().join(join).await.map_err(retriable_if_full)?;
             let membership = Some(self.without_hidden_names(convert::membership(&self.broker, &joined)));
             Ok(v1::JoinGroupResponse { membership, coordinator: None })
         })
@@ -140,7 +140,7 @@ fn heartbeat_request(request: v1::HeartbeatRequest) -> Result<HeartbeatRequest, 
 }
 
 /// Kafka's clients give up on a full group. Those of this API retry until a member leaves.
-fn wait_for_place(error: BrokerError) -> BrokerError {
+fn retriable_if_full(error: BrokerError) -> BrokerError {
     match error.code {
         ErrorCode::GroupFull => BrokerError { code: ErrorCode::Throttled, ..error },
         _ => error,
