@@ -91,6 +91,9 @@ impl FeatureLevel {
     pub const FOUNDERS_DURING_MOVE: Self = Self(20);
     /// Checkpoints are compressed. A node could not start with an older build.
     pub const CHECKPOINT_COMPRESSION: Self = Self(20);
+    /// Queues remember earlier policies, stranded dead letters and past consumers. Accounts and patterns can be as in
+    /// RabbitMQ. Older nodes would reject or forget these records.
+    pub const RABBITMQ_PARITY: Self = Self(20);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every
