@@ -4,7 +4,7 @@
 use highwater_access::Authority;
 use highwater_controller::AccessRecords;
 use highwater_routing::{
-    Destination, HostName, QUORUM_DELIVERY_LIMIT, Queue, QueueOptions, QueueType, VirtualHosts,
+    Destination, HostName, QUORUM_DELIVERY_LIMIT, Queue, QueueOptions, QueueSetting, QueueType, VirtualHosts,
 };
 use serde_json::{Value, json};
 
@@ -13,21 +13,6 @@ use crate::object::Object;
 
 /// The version whose format the file has.
 const FORMAT_VERSION: &str = "4.2.0";
-/// RabbitMQ refuses these arguments for queues of any other type.
-const TYPED_ARGUMENTS: [(QueueType, &[&str]); 3] = [
-    (QueueType::Classic, &["x-max-priority", "x-queue-mode", "x-queue-version", "x-queue-master-locator"]),
-    (
-        QueueType::Quorum,
-        &[
-            "x-delivery-limit",
-            "x-dead-letter-strategy",
-            "x-quorum-initial-group-size",
-            "x-max-in-memory-length",
-            "x-max-in-memory-bytes",
-        ],
-    ),
-    (QueueType::Stream, &["x-max-age", "x-stream-max-segment-size-bytes", "x-initial-cluster-size"]),
-];
 
 /// A definitions file.
 pub struct Export {
@@ -127,7 +112,10 @@ impl Export {
     fn adapt_queue(&mut self, key: &Key, queue: &Queue, entry: &mut Value) {
         let (properties, options) = (&queue.properties, &queue.properties.options);
         let is_foreign = |name: &str| {
-            TYPED_ARGUMENTS.iter().any(|(owner, names)| *owner != options.queue_type && names.contains(&name))
+            // RabbitMQ does not know these two, so it accepts them for every type.
+            !["x-topic", "x-partition"].contains(&name)
+                && QueueSetting::of_argument(name)
+                    .is_some_and(|setting| !setting.types.contains(&options.queue_type))
         };
         self.leave_out(key, &mut entry["arguments"], &is_foreign);
         if options.queue_type != QueueType::Classic && (!properties.is_durable || properties.is_auto_delete) {

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use highwater_types::limits::{ROUTING_NAME_BYTES_MAX, STORED_ARGUMENTS_BYTES_MAX};
 
 use crate::error::RoutingError;
-use crate::{exchange, queue_arguments};
+use crate::exchange;
+use crate::queue_setting::QueueSetting;
 
 /// Units of an age, in seconds. RabbitMQ's month has 31 days.
 const AGE_UNITS: [(char, u64); 6] =
@@ -97,7 +98,9 @@ pub fn age_ms(text: &str) -> Option<u64> {
 /// have a limit, so a client's declaration must not fail because of them.
 pub fn storable_arguments(mut arguments: Arguments) -> Arguments {
     if check_size(&arguments, STORED_ARGUMENTS_BYTES_MAX).is_err() {
-        arguments.retain(|name, _| queue_arguments::has_effect(name) || exchange::has_effect(name));
+        arguments.retain(|name, _| {
+            QueueSetting::of_argument(name).is_some_and(QueueSetting::works) || exchange::has_effect(name)
+        });
     }
     arguments
 }
@@ -128,6 +131,22 @@ impl Given<'_> {
 
     pub(crate) fn small_number(self) -> Result<u32, RoutingError> {
         u32::try_from(self.number(0)?).map_err(|_| self.must_be(&format!("at most {}", u32::MAX)))
+    }
+
+    pub(crate) fn priority(self) -> Result<u8, RoutingError> {
+        u8::try_from(self.number(0)?).map_err(|_| self.must_be("at most 255"))
+    }
+
+    pub(crate) fn boolean(self) -> Result<bool, RoutingError> {
+        match self.1 {
+            Argument::Boolean(value) => Ok(*value),
+            _ => Err(self.must_be("true or false")),
+        }
+    }
+
+    /// RabbitMQ checks this value in a policy, but not as an argument.
+    pub(crate) fn consumer_timeout_ms(self) -> Result<Option<u64>, RoutingError> {
+        if self.0.starts_with("x-") { Ok(self.1.as_timeout_ms()) } else { self.number(1).map(Some) }
     }
 
     /// A negative number is RabbitMQ's way to turn its default limit off.

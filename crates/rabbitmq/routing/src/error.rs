@@ -166,10 +166,12 @@ pub enum RoutingError {
         name: String,
     },
     /// A policy's definition has a key that Highwater does not know.
-    #[error("'{name}' is not a supported policy setting; remove it")]
+    #[error("'{name}' is not a supported policy setting: {reason}; remove it")]
     UnsupportedPolicyKey {
         /// The key.
         name: String,
+        /// Why not.
+        reason: &'static str,
     },
     /// A regular expression is invalid or too costly.
     #[error("the regular expression '{pattern}' cannot be used: {reason}")]

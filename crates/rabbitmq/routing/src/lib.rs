@@ -30,6 +30,7 @@ mod policy_definition;
 mod prefix_search;
 mod queue;
 mod queue_arguments;
+mod queue_setting;
 mod route;
 mod routing;
 mod topic_names;
@@ -48,6 +49,7 @@ pub use queue::{
     ConnectionId, NodeProcess, OrderBy, Overflow, Queue, QueueOptions, QueueProperties, QueueType, StreamSource,
 };
 pub use queue_arguments::QUORUM_DELIVERY_LIMIT;
+pub use queue_setting::{Effect, Merge, QUEUE_SETTINGS, QueueSetting};
 pub use route::{Field, Routes, RoutingKeys};
 pub use routing::Routing;
 pub use topic_names::{is_derived_topic_name, topic_names_in_host, topic_names_of_queue};

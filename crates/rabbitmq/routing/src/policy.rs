@@ -9,10 +9,11 @@
 use std::sync::Arc;
 
 use crate::DEFAULT_EXCHANGE;
-use crate::argument::Arguments;
+use crate::argument::{Argument, Arguments, Given};
 use crate::pattern::Pattern;
 use crate::policy_definition::suits;
 use crate::queue::{Overflow, Queue, QueueOptions, QueueType};
+use crate::queue_setting::{Merge, QueueSetting};
 
 /// Settings for all queues with matching names.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,7 +89,7 @@ impl ApplyTo {
     }
 }
 
-/// The settings in a policy. `None` leaves a setting to the queue.
+/// The settings that a policy with a prefix can have, and the one for exchanges. `None` leaves a setting to the queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PolicySettings {
     /// See [`QueueOptions::message_ttl_ms`].
@@ -105,14 +106,6 @@ pub struct PolicySettings {
     pub dead_letter_exchange: Option<Arc<str>>,
     /// See [`QueueOptions::dead_letter_routing_key`].
     pub dead_letter_routing_key: Option<Arc<str>>,
-    /// See [`QueueOptions::expires_ms`]. This and the following settings need a policy with a rule.
-    pub expires_ms: Option<u64>,
-    /// See [`QueueOptions::max_age_ms`].
-    pub max_age_ms: Option<u64>,
-    /// See [`QueueOptions::segment_bytes`].
-    pub segment_bytes: Option<u64>,
-    /// See [`QueueOptions::consumer_timeout_ms`].
-    pub consumer_timeout_ms: Option<u64>,
     /// See [`crate::Exchange::alternate`].
     pub alternate_exchange: Option<Arc<str>>,
 }
@@ -187,48 +180,48 @@ impl Policy {
 
     /// Returns the settings of a queue to which the policy applies. `own` contains those that it has without the policy.
     pub(crate) fn applied_to(&self, queue: &Queue, own: &QueueOptions) -> QueueOptions {
-        let settings = &self.settings;
-        let own_target = (own.dead_letter_exchange.as_ref(), own.dead_letter_routing_key.as_ref());
-        let target = (settings.dead_letter_exchange.as_ref(), settings.dead_letter_routing_key.as_ref());
-        let (exchange, routing_key) = if self.rule.is_some() {
-            let exchange = own_target.0.or(target.0);
-            (exchange, exchange.and(own_target.1.or(target.1)))
-        } else {
-            // The exchange and the routing key belong together. A queue never gets its own dead letters.
-            let is_to_itself = settings.dead_letter_exchange.as_deref() == Some(DEFAULT_EXCHANGE)
-                && target.1 == Some(&queue.name);
-            if own_target.0.is_some() || is_to_itself { own_target } else { target }
-        };
-        let keeps_overflow = match self.rule {
-            None => own.overflow != Overflow::default(),
-            // RabbitMQ's quorum queues prefer the policy, and its classic queues the argument.
-            Some(_) if own.queue_type == QueueType::Quorum => false,
-            Some(_) => {
-                own.overflow != Overflow::default() || queue.properties.arguments.contains_key("x-overflow")
+        let mut options = own.clone();
+        for (key, value) in &self.definition() {
+            let setting = QueueSetting::of_policy_key(key).expect("a policy has only known keys");
+            if self.prevails(setting, value, queue, (setting.show)(own).as_ref()) {
+                (setting.read)(&mut options, Given(key, value)).expect("a policy has only valid values");
             }
-        };
-        QueueOptions {
-            message_ttl_ms: lower(own.message_ttl_ms, settings.message_ttl_ms),
-            messages_max: lower(own.messages_max, settings.messages_max),
-            // As in RabbitMQ, a policy replaces the retention of a stream, so it can also extend it.
-            bytes_max: match queue.is_stream() && self.kind() == PolicyKind::Regular {
-                true => settings.bytes_max.or(own.bytes_max),
-                false => lower(own.bytes_max, settings.bytes_max),
-            },
-            delivery_limit: lower(own.delivery_limit, settings.delivery_limit),
-            overflow: settings.overflow.filter(|_| !keeps_overflow).unwrap_or(own.overflow),
-            dead_letter_exchange: exchange.cloned(),
-            dead_letter_routing_key: routing_key.cloned(),
-            expires_ms: lower(own.expires_ms, settings.expires_ms),
-            max_age_ms: settings.max_age_ms.or(own.max_age_ms),
-            segment_bytes: settings.segment_bytes.or(own.segment_bytes),
-            consumer_timeout_ms: own.consumer_timeout_ms.or(settings.consumer_timeout_ms),
-            ..own.clone()
+        }
+        // With a prefix, the exchange and the routing key belong together, and no queue gets its own dead letters.
+        let is_to_itself = self.settings.dead_letter_exchange.as_deref() == Some(DEFAULT_EXCHANGE)
+            && self.settings.dead_letter_routing_key.as_ref() == Some(&queue.name);
+        if self.rule.is_none() && (own.dead_letter_exchange.is_some() || is_to_itself) {
+            options.dead_letter_exchange.clone_from(&own.dead_letter_exchange);
+            options.dead_letter_routing_key.clone_from(&own.dead_letter_routing_key);
+        }
+        if options.dead_letter_exchange.is_none() {
+            options.dead_letter_routing_key = None;
+        }
+        options
+    }
+
+    /// Returns whether the policy's value of a setting replaces `own`, which the queue has without the policy.
+    pub(crate) fn prevails(
+        &self,
+        setting: &QueueSetting,
+        value: &Argument,
+        queue: &Queue,
+        own: Option<&Argument>,
+    ) -> bool {
+        let properties = &queue.properties;
+        match setting.merge {
+            Merge::Policy => true,
+            Merge::PolicyIfStream if queue.is_stream() && self.kind() == PolicyKind::Regular => true,
+            // A negative number means that there is no limit.
+            Merge::Lower | Merge::PolicyIfStream => {
+                matches!(value, Argument::Integer(0..)) && own.is_none_or(|own| value < own)
+            }
+            Merge::PolicyIfQuorum if self.rule.is_some() => {
+                // An argument also wins if it only names the default.
+                let is_given = setting.argument.is_some_and(|name| properties.arguments.contains_key(name));
+                properties.options.queue_type == QueueType::Quorum || (own.is_none() && !is_given)
+            }
+            Merge::Argument | Merge::PolicyIfQuorum => own.is_none(),
         }
     }
-}
-
-/// Returns the lower of two limits.
-fn lower<T: Ord>(own: Option<T>, policy: Option<T>) -> Option<T> {
-    own.into_iter().chain(policy).min()
 }

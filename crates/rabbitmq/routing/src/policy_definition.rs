@@ -6,23 +6,8 @@ use crate::argument::{Argument, Arguments, Given, check_size};
 use crate::error::RoutingError;
 use crate::pattern::Pattern;
 use crate::policy::{ApplyTo, Policy, PolicyKind, PolicyRule, PolicySettings};
-use crate::queue::{Overflow, Queue, QueueOptions, QueueType};
-
-/// The keys that an operator policy may have, besides those of mirrored queues.
-const OPERATOR_KEYS: [&str; 10] = [
-    "delivery-limit",
-    "expires",
-    "max-in-memory-bytes",
-    "max-in-memory-length",
-    "max-length",
-    "max-length-bytes",
-    "message-ttl",
-    "overflow",
-    "queue-version",
-    "target-group-size",
-];
-/// Prefix of the keys for RabbitMQ 3's mirrored queues.
-const MIRRORING: &str = "ha-";
+use crate::queue::{Queue, QueueOptions, QueueType};
+use crate::queue_setting::{Effect, QueueSetting};
 
 impl Policy {
     /// Creates a policy in RabbitMQ's form.
@@ -41,19 +26,34 @@ impl Policy {
         if definition.is_empty() {
             return Err(RoutingError::invalid("definition", "it is empty; set at least one key"));
         }
-        let mut settings = PolicySettings::default();
+        let mut options = QueueOptions::default();
         for (key, value) in &definition {
-            settings.read(Given(key, value))?;
-            if kind == PolicyKind::Operator
-                && !OPERATOR_KEYS.contains(&key.as_str())
-                && !key.starts_with(MIRRORING)
-            {
+            let unsupported = |reason| RoutingError::UnsupportedPolicyKey { name: key.clone(), reason };
+            let setting = QueueSetting::of_policy_key(key).ok_or_else(|| unsupported("the name is unknown"))?;
+            if let Effect::Refused(reason) = setting.effect {
+                return Err(unsupported(reason));
+            }
+            (setting.read)(&mut options, Given(key, value))?;
+            if kind == PolicyKind::Operator && !setting.is_for_operators {
                 return Err(RoutingError::invalid(
                     key,
                     "an operator policy cannot set it; use a regular policy",
                 ));
             }
         }
+        let settings = PolicySettings {
+            message_ttl_ms: options.message_ttl_ms,
+            messages_max: options.messages_max,
+            bytes_max: options.bytes_max,
+            delivery_limit: options.delivery_limit,
+            overflow: definition.contains_key("overflow").then_some(options.overflow),
+            dead_letter_exchange: options.dead_letter_exchange,
+            dead_letter_routing_key: options.dead_letter_routing_key,
+            alternate_exchange: definition
+                .get("alternate-exchange")
+                .and_then(Argument::as_text)
+                .map(Into::into),
+        };
         let rule = Some(PolicyRule { kind, pattern: Pattern::new(pattern)?, apply_to, definition });
         Ok(Self { name: name.into(), queues: pattern.into(), priority, settings, rule })
     }
@@ -73,43 +73,11 @@ impl Policy {
             dead_letter_routing_key: settings.dead_letter_routing_key,
             ..QueueOptions::default()
         };
-        let mut definition = options.keys("");
+        let mut definition = options.named(|setting| setting.policy_key);
         if let Some(overflow) = settings.overflow {
             definition.insert("overflow".to_owned(), Argument::text(&overflow.to_string()));
         }
         definition
-    }
-}
-
-impl PolicySettings {
-    fn read(&mut self, given: Given<'_>) -> Result<(), RoutingError> {
-        match given.0 {
-            "alternate-exchange" => self.alternate_exchange = Some(given.name()?),
-            "consumer-timeout" => self.consumer_timeout_ms = Some(given.number(1)?),
-            "dead-letter-exchange" => self.dead_letter_exchange = Some(given.name()?),
-            "dead-letter-routing-key" => self.dead_letter_routing_key = Some(given.name()?),
-            "delivery-limit" => self.delivery_limit = given.delivery_limit()?,
-            "expires" => self.expires_ms = Some(given.number(1)?),
-            "max-age" => self.max_age_ms = Some(given.age_ms()?),
-            "max-length" => self.messages_max = Some(given.number(0)?),
-            "max-length-bytes" => self.bytes_max = Some(given.number(0)?),
-            "message-ttl" => self.message_ttl_ms = Some(given.number(0)?),
-            "overflow" => self.overflow = Some(given.one_of(&Overflow::ALL)?),
-            "stream-max-segment-size-bytes" => self.segment_bytes = Some(given.number(0)?),
-            // The others tune how RabbitMQ stores and replicates messages. They are only checked and stored.
-            "dead-letter-strategy" => _ = given.one_of(&["at-most-once", "at-least-once"])?,
-            "queue-mode" => _ = given.one_of(&["default", "lazy"])?,
-            "queue-leader-locator" | "queue-master-locator" => _ = given.name()?,
-            "initial-cluster-size"
-            | "max-in-memory-bytes"
-            | "max-in-memory-length"
-            | "queue-version"
-            | "stream-filter-size-bytes"
-            | "target-group-size" => _ = given.number(0)?,
-            key if key.starts_with(MIRRORING) => {}
-            key => return Err(RoutingError::UnsupportedPolicyKey { name: key.to_owned() }),
-        }
-        Ok(())
     }
 }
 
@@ -131,20 +99,6 @@ impl Queue {
 /// Returns whether a type of queue supports all keys. If not, RabbitMQ skips the whole policy, so applying the rest of it
 /// here could drop messages that RabbitMQ kept.
 pub(crate) fn suits(definition: &Arguments, queue_type: QueueType) -> bool {
-    definition.keys().all(|key| match key.as_str() {
-        "dead-letter-strategy"
-        | "delivery-limit"
-        | "max-in-memory-bytes"
-        | "max-in-memory-length"
-        | "target-group-size" => queue_type == QueueType::Quorum,
-        "initial-cluster-size" | "max-age" | "stream-max-segment-size-bytes" => queue_type == QueueType::Stream,
-        "dead-letter-exchange"
-        | "dead-letter-routing-key"
-        | "expires"
-        | "max-length"
-        | "message-ttl"
-        | "overflow" => queue_type != QueueType::Stream,
-        "queue-master-locator" | "queue-mode" => queue_type == QueueType::Classic,
-        key => !key.starts_with(MIRRORING) || queue_type == QueueType::Classic,
-    })
+    let mut settings = definition.keys().filter_map(|key| QueueSetting::of_policy_key(key));
+    settings.all(|setting| setting.types.contains(&queue_type))
 }

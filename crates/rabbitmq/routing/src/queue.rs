@@ -10,7 +10,8 @@ use crate::argument::{Argument, Arguments, Given};
 use crate::error::{Property, RoutingError};
 use crate::host::HostName;
 use crate::policy::{AppliedPolicy, Policy};
-use crate::queue_arguments::{QUEUE_TYPE, QUORUM_DELIVERY_LIMIT};
+use crate::queue_arguments::QUORUM_DELIVERY_LIMIT;
+use crate::queue_setting::{Effect, QueueSetting};
 
 /// One run of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -218,32 +219,15 @@ impl QueueProperties {
     /// Returns the properties under their AMQP names, except for `exclusive_to`. Two queues have the same properties if
     /// the lists are equal. Without `with_type`, a quorum queue counts as classic.
     pub(crate) fn listed(&self, with_type: bool) -> Vec<Property> {
-        fn text(value: Option<&impl ToString>) -> String {
-            value.map_or_else(|| "none".to_owned(), ToString::to_string)
+        let mut options = self.options.clone();
+        if !with_type && options.queue_type == QueueType::Quorum {
+            options.queue_type = QueueType::Classic;
         }
-        let options = &self.options;
-        let is_named = with_type || options.queue_type == QueueType::Stream;
-        let queue_type = if is_named { options.queue_type } else { QueueType::Classic };
-        vec![
-            ("durable", self.is_durable.to_string()),
-            ("auto-delete", self.is_auto_delete.to_string()),
-            ("x-message-ttl", text(options.message_ttl_ms.as_ref())),
-            ("x-expires", text(options.expires_ms.as_ref())),
-            ("x-max-length", text(options.messages_max.as_ref())),
-            ("x-max-length-bytes", text(options.bytes_max.as_ref())),
-            ("x-overflow", options.overflow.to_string()),
-            ("x-dead-letter-exchange", text(options.dead_letter_exchange.as_ref())),
-            ("x-dead-letter-routing-key", text(options.dead_letter_routing_key.as_ref())),
-            ("x-max-priority", text(options.priority_max.as_ref())),
-            ("x-delivery-limit", text(options.delivery_limit.as_ref())),
-            ("x-single-active-consumer", options.has_single_active_consumer.to_string()),
-            (QUEUE_TYPE, queue_type.to_string()),
-            ("x-max-age", text(options.max_age().as_ref())),
-            ("x-stream-max-segment-size-bytes", text(options.segment_bytes.as_ref())),
-            ("x-order-by", text(options.order_by.as_ref())),
-            ("x-topic", text(options.source.as_ref().map(|source| &source.topic))),
-            ("x-partition", text(options.source.as_ref().map(|source| &source.partition))),
-        ]
+        let flags =
+            [("durable", self.is_durable.to_string()), ("auto-delete", self.is_auto_delete.to_string())];
+        let compared = QueueSetting::arguments()
+            .filter(|(_, setting)| setting.is_strict || setting.effect == Effect::Fixed);
+        flags.into_iter().chain(compared.map(|(name, setting)| (name, setting.text(&options)))).collect()
     }
 }
 

@@ -2,34 +2,22 @@
 //!
 //! Classic and quorum queues are the same here, so each accepts the arguments of the other.
 
-use highwater_types::PartitionIndex;
 use highwater_types::limits::STORED_ARGUMENTS_BYTES_MAX;
+use highwater_types::{Gather as _, PartitionIndex};
 
 use crate::argument::{Argument, Arguments, Given, check_size};
 use crate::error::RoutingError;
-use crate::queue::{OrderBy, Overflow, Queue, QueueOptions, QueueProperties, QueueType, StreamSource};
+use crate::queue::{Queue, QueueOptions, QueueProperties, QueueType, StreamSource};
+use crate::queue_setting::{QUEUE_SETTINGS, QueueSetting};
 
 /// Delivery limit that RabbitMQ 4 gives to quorum queues without one.
 pub const QUORUM_DELIVERY_LIMIT: u32 = 20;
 
-pub(crate) const QUEUE_TYPE: &str = "x-queue-type";
+pub(crate) const AT_LEAST_ONCE: &str = "at-least-once";
+const QUEUE_TYPE: &str = "x-queue-type";
 const DELIVERY_LIMIT: &str = "x-delivery-limit";
 const PARTITION: &str = "x-partition";
 const TOPIC: &str = "x-topic";
-const ONLY_FOR_STREAMS: [&str; 2] = ["x-max-age", "x-stream-max-segment-size-bytes"];
-const NOT_FOR_STREAMS: [&str; 11] = [
-    "x-dead-letter-exchange",
-    "x-dead-letter-routing-key",
-    DELIVERY_LIMIT,
-    "x-expires",
-    "x-max-length",
-    "x-max-priority",
-    "x-message-ttl",
-    "x-order-by",
-    "x-overflow",
-    "x-queue-mode",
-    "x-single-active-consumer",
-];
 const RETENTION: [&str; 3] = ["x-max-age", "x-max-length-bytes", "x-stream-max-segment-size-bytes"];
 
 impl QueueProperties {
@@ -47,7 +35,9 @@ impl QueueProperties {
         arguments.entry(QUEUE_TYPE.to_owned()).or_insert_with(|| Argument::text(default_type.as_str()));
         let mut options = QueueOptions::default();
         for (name, value) in &arguments {
-            options.read(Given(name, value))?;
+            if let Some(setting) = QueueSetting::of_argument(name).filter(|setting| setting.works()) {
+                (setting.read)(&mut options, Given(name, value))?;
+            }
         }
         // RabbitMQ does not know these two arguments, so programs may have their own use for them on other queues.
         if options.queue_type == QueueType::Stream {
@@ -94,7 +84,7 @@ impl QueueProperties {
     /// Checks that the settings suit each other. Accepts every queue that an older version could declare.
     pub(crate) fn check(&self, owns_topic: bool) -> Result<(), RoutingError> {
         check_size(&self.arguments, STORED_ARGUMENTS_BYTES_MAX)?;
-        let derived = self.options.keys("x-");
+        let derived = self.options.arguments();
         let refuse = |names: &[&str], reason: &str| {
             let found =
                 names.iter().find(|name| derived.contains_key(**name) || self.arguments.contains_key(**name));
@@ -110,8 +100,13 @@ impl QueueProperties {
                 "a queue cannot have both priorities and an order per key; remove one of them",
             )?;
         }
-        if self.options.queue_type != QueueType::Stream {
-            return refuse(&ONLY_FOR_STREAMS, "only streams have it; remove it, or set x-queue-type to stream");
+        let is_stream = self.options.queue_type == QueueType::Stream;
+        let suits = |own: &QueueType| (*own == QueueType::Stream) == is_stream;
+        let foreign = QueueSetting::arguments()
+            .filter(|(_, setting)| setting.is_strict && !setting.types.iter().any(suits));
+        let foreign: Vec<&str> = foreign.map(|(name, _)| name).collect();
+        if !is_stream {
+            return refuse(&foreign, "only streams have it; remove it, or set x-queue-type to stream");
         }
         if !self.is_permanent() {
             return Err(RoutingError::invalid(
@@ -125,7 +120,7 @@ impl QueueProperties {
                 "the stream reads an existing topic; change the retention of this topic instead",
             )?;
         }
-        refuse(&NOT_FOR_STREAMS, "streams do not have it; remove it")
+        refuse(&foreign, "streams do not have it; remove it")
     }
 }
 
@@ -144,79 +139,14 @@ impl Queue {
 impl QueueOptions {
     /// Returns the arguments that give a queue these settings.
     pub fn arguments(&self) -> Arguments {
-        let mut arguments = self.keys("x-");
-        arguments.insert(QUEUE_TYPE.to_owned(), Argument::text(self.queue_type.as_str()));
-        arguments
+        self.named(|setting| setting.argument)
     }
 
-    /// Returns the settings that differ from the default, except for the type. Arguments have the prefix `x-`, and the
-    /// keys of a policy have none.
-    pub(crate) fn keys(&self, prefix: &str) -> Arguments {
-        let number = |number: Option<u64>| number.map(Argument::unsigned);
-        let text = |text: Option<String>| text.map(|text| Argument::Bytes(text.into_bytes()));
-        let all = [
-            ("consumer-timeout", number(self.consumer_timeout_ms)),
-            ("dead-letter-exchange", self.dead_letter_exchange.as_deref().map(Argument::text)),
-            ("dead-letter-routing-key", self.dead_letter_routing_key.as_deref().map(Argument::text)),
-            ("delivery-limit", number(self.delivery_limit.map(u64::from))),
-            ("expires", number(self.expires_ms)),
-            ("max-age", text(self.max_age())),
-            ("max-length", number(self.messages_max)),
-            ("max-length-bytes", number(self.bytes_max)),
-            ("max-priority", number(self.priority_max.map(u64::from))),
-            ("message-ttl", number(self.message_ttl_ms)),
-            ("order-by", text(self.order_by.as_ref().map(ToString::to_string))),
-            ("overflow", text((self.overflow != Overflow::default()).then(|| self.overflow.to_string()))),
-            ("partition", number(self.source.as_ref().map(|source| source.partition.0.into()))),
-            ("single-active-consumer", self.has_single_active_consumer.then_some(Argument::Boolean(true))),
-            ("stream-max-segment-size-bytes", number(self.segment_bytes)),
-            ("topic", self.source.as_ref().map(|source| Argument::text(&source.topic))),
-        ];
-        let mut keys = Arguments::new();
-        keys.extend(
-            all.into_iter().filter_map(|(name, value)| value.map(|value| (format!("{prefix}{name}"), value))),
-        );
-        keys
+    /// Returns the type and the settings that differ from their defaults, as far as they have a name.
+    pub(crate) fn named(&self, name: fn(&QueueSetting) -> Option<&'static str>) -> Arguments {
+        let named = |setting: &QueueSetting| name(setting).zip((setting.show)(self));
+        QUEUE_SETTINGS.iter().filter_map(named).map(|(name, value)| (name.to_owned(), value)).gather()
     }
-
-    pub(crate) fn max_age(&self) -> Option<String> {
-        self.max_age_ms.map(|ms| format!("{}s", ms.div_ceil(1000)))
-    }
-
-    fn read(&mut self, given: Given<'_>) -> Result<(), RoutingError> {
-        match given.0 {
-            "x-consumer-timeout" => self.consumer_timeout_ms = given.1.as_timeout_ms(),
-            "x-dead-letter-exchange" => self.dead_letter_exchange = Some(given.name()?),
-            "x-dead-letter-routing-key" => self.dead_letter_routing_key = Some(given.name()?),
-            DELIVERY_LIMIT => self.delivery_limit = given.delivery_limit()?,
-            "x-expires" => self.expires_ms = Some(given.number(1)?),
-            "x-max-age" => self.max_age_ms = Some(given.age_ms()?),
-            "x-max-length" => self.messages_max = Some(given.number(0)?),
-            "x-max-length-bytes" => self.bytes_max = Some(given.number(0)?),
-            "x-max-priority" => {
-                self.priority_max =
-                    Some(u8::try_from(given.number(0)?).map_err(|_| given.must_be("at most 255"))?)
-            }
-            "x-message-ttl" => self.message_ttl_ms = Some(given.number(0)?),
-            "x-order-by" => self.order_by = Some(OrderBy::parse(&given.name()?)?),
-            "x-overflow" => self.overflow = given.one_of(&Overflow::ALL)?,
-            QUEUE_TYPE => self.queue_type = given.one_of(&QueueType::ALL)?,
-            "x-single-active-consumer" => match given.1 {
-                Argument::Boolean(value) => self.has_single_active_consumer = *value,
-                _ => return Err(given.must_be("true or false")),
-            },
-            "x-stream-max-segment-size-bytes" => self.segment_bytes = Some(given.number(0)?),
-            _ => {}
-        }
-        Ok(())
-    }
-}
-
-/// Returns whether an argument means something to any type of queue.
-pub(crate) fn has_effect(name: &str) -> bool {
-    NOT_FOR_STREAMS.contains(&name)
-        || RETENTION.contains(&name)
-        || [QUEUE_TYPE, TOPIC, PARTITION, "x-consumer-timeout"].contains(&name)
 }
 
 fn stream_source(arguments: &Arguments) -> Result<Option<StreamSource>, RoutingError> {

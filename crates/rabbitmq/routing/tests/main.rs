@@ -3,4 +3,5 @@
 
 mod arguments;
 mod changes;
+mod manual;
 mod routes;

@@ -99,7 +99,7 @@ impl QueueSession {
         let effects = [
             (Operation::AlterConfigs, true),
             (Operation::Read, diverts),
-            (Operation::Delete, settings.expires_ms.is_some()),
+            (Operation::Delete, policy.definition().contains_key("expires")),
         ];
         for (operation, has_effect) in effects {
             if has_effect && rights.is_denied_in(operation, host) {
