@@ -27,7 +27,7 @@ pub(crate) fn death_before_delivery(
     properties: &Properties,
     attempt: Attempt,
 ) -> Option<Death> {
-    let is_too_late = match time_to_live_ms(queue, properties) {
+    let is_too_late = match time_to_live_ms(queue, properties, timestamp_ms(record)) {
         // As in RabbitMQ, such a message is valid only for a consumer that receives it at once.
         Some(0) => attempt.has_waited || attempt.returns > 0,
         _ => has_expired(queue, record, properties, attempt.now),

@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_types::TopicId;
 use highwater_types::limits::{
     GLOBAL_PARAMETER_BYTES_MAX, GLOBAL_PARAMETERS_MAX, STORED_ARGUMENTS_BYTES_MAX, VIRTUAL_HOSTS_MAX,
 };
+use highwater_types::{TimestampMs, TopicId};
 
 use crate::change::{HostChange, RoutingChange};
 use crate::error::RoutingError;
@@ -137,6 +137,16 @@ impl VirtualHosts {
         }
         assert!(self.get(&HostName::default()).is_some(), "the host / was deleted");
         Ok(deleted)
+    }
+
+    /// Lets the messages that have arrived in a host up to `at` keep the times to live of the policies in `before`.
+    pub fn keep_expiries(&mut self, before: &Self, name: &HostName, at: TimestampMs) {
+        if let Some(before) = before.get(name)
+            && let Some(host) = Arc::make_mut(&mut self.hosts).get_mut_cow(name)
+            && !host.routing.shares_queues_with(&before.routing)
+        {
+            Arc::make_mut(host).routing.keep_expiries(&before.routing, at);
+        }
     }
 
     fn set(&mut self, name: &HostName, settings: &HostSettings) -> Result<(), RoutingError> {

@@ -7,6 +7,7 @@ use highwater_types::limits::ROUTING_NAME_BYTES_MAX;
 use highwater_types::{Incarnation, NodeId, PartitionId, PartitionIndex, ProcessEpoch, TopicId};
 
 use crate::argument::{Argument, Arguments, Given};
+use crate::earlier_ttl::EarlierTtl;
 use crate::error::{Property, RoutingError};
 use crate::host::HostName;
 use crate::policy::{AppliedPolicy, Policy};
@@ -200,6 +201,8 @@ pub struct QueueProperties {
     pub arguments: Arguments,
     /// Whether the queue may neither use nor create the topic that has its name. Outside of `/`, no queue may.
     pub never_adopts: bool,
+    /// Oldest first; see [`Queue::message_ttl_ms_at`].
+    pub earlier_ttls: Vec<EarlierTtl>,
 }
 
 impl QueueProperties {
@@ -284,6 +287,10 @@ impl Queue {
     /// Returns the operator policy that applies.
     pub fn operator_policy(&self) -> Option<&Arc<Policy>> {
         self.properties.policy.as_ref()?.operator.as_ref()
+    }
+
+    pub(crate) fn policies(&self) -> impl Iterator<Item = &Arc<Policy>> {
+        self.policy().into_iter().chain(self.operator_policy())
     }
 
     /// Returns the settings of the queue itself, without those of a policy.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_routing::{
-    ApplyTo, Argument, Arguments, Binding, ConnectionId, Destination, Exchange, ExchangeKind,
+    ApplyTo, Argument, Arguments, Binding, ConnectionId, Destination, EarlierTtl, Exchange, ExchangeKind,
     ExchangeProperties, HostName, NodeProcess, OrderBy, Overflow, Policy, PolicyKind, PolicySettings, Queue,
     QueueOptions, QueueProperties, QueueType, Routing, RoutingChange, StreamSource,
 };
@@ -146,6 +146,7 @@ fn read_exchange(
 pub(super) fn write_queue(queue: &Queue) -> wire::Queue {
     let properties = &queue.properties;
     let declared = properties.declared.as_deref().map(|declared| Box::new(write_options(declared)));
+    let write_ttl = |period: &EarlierTtl| wire::EarlierTtl { until_ms: period.until.0, ttl_ms: period.ttl_ms };
     wire::Queue {
         name: queue.name.as_ref().to_owned(),
         topic: queue.topic.0.as_bytes().to_vec(),
@@ -156,6 +157,7 @@ pub(super) fn write_queue(queue: &Queue) -> wire::Queue {
         declared,
         arguments: write_arguments(&properties.arguments),
         never_adopts: properties.never_adopts,
+        earlier_ttls: properties.earlier_ttls.iter().map(write_ttl).collect(),
         ..write_options(queue.own_options())
     }
 }
@@ -209,6 +211,8 @@ fn read_queue(reader: Reader, host: &HostName, queue: wire::Queue) -> Result<Que
         (_, None) => Err(unknown("owner")),
     });
     let declared = queue.declared.as_deref().map(|declared| read_options(reader, declared));
+    let read_ttl =
+        |period: &wire::EarlierTtl| EarlierTtl { until: TimestampMs(period.until_ms), ttl_ms: period.ttl_ms };
     let properties = QueueProperties {
         is_durable: queue.is_durable,
         is_auto_delete: queue.is_auto_delete,
@@ -218,6 +222,7 @@ fn read_queue(reader: Reader, host: &HostName, queue: wire::Queue) -> Result<Que
         policy: None,
         arguments: read_arguments(queue.arguments),
         never_adopts: queue.never_adopts,
+        earlier_ttls: queue.earlier_ttls.iter().map(read_ttl).collect(),
     };
     let topic = reader.topic(&queue.topic)?;
     Ok(Queue { host: host.clone(), name: queue.name.into(), topic, owns_topic: queue.owns_topic, properties })

@@ -30,7 +30,10 @@ pub(super) fn change(
         draft.apply(step)?;
     }
     draft.update_retention(image)?;
-    let Draft { hosts, mut effects, mut changes, .. } = draft;
+    let Draft { mut hosts, altered, mut effects, mut changes, .. } = draft;
+    if image.has_level(FeatureLevel::RABBITMQ_PARITY) {
+        altered.iter().for_each(|host| hosts.keep_expiries(image.hosts(), host, at));
+    }
     if hosts != **image.hosts() {
         effects.push(Effect::Hosts(Arc::new(hosts)));
         changes.insert(MetadataChange::RoutingChanged);
@@ -63,7 +66,7 @@ struct Draft {
     /// Its own hosts can be outdated. If it shared the current ones, each binding would copy the index of its exchange.
     image: MetadataImage,
     hosts: VirtualHosts,
-    /// Hosts in which the settings of a stream may have changed.
+    /// Hosts in which the settings of a queue may have changed.
     altered: BTreeSet<HostName>,
     effects: Vec<Effect>,
     changes: BTreeSet<MetadataChange>,

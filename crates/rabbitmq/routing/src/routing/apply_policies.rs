@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use highwater_types::TimestampMs;
 use highwater_types::limits::POLICIES_MAX;
 
 use super::{Counts, Routing, check_count, check_dead_letter_target, check_name};
@@ -59,6 +60,14 @@ impl Routing {
             .chain(exchanges.map(|exchange| exchange.name.clone()))
             .collect();
         self.choose_policies(names);
+    }
+
+    /// See [`VirtualHosts::keep_expiries`](crate::VirtualHosts::keep_expiries).
+    pub(crate) fn keep_expiries(&mut self, before: &Self, at: TimestampMs) {
+        let changed = self.queues().filter_map(|queue| queue.with_ttl_of(before.queue(&queue.name)?, at));
+        for queue in changed.collect::<Vec<_>>() {
+            Arc::make_mut(&mut self.queues).insert_cow(queue.name.clone(), Arc::new(queue));
+        }
     }
 
     /// Returns the names of the queues and exchanges that a policy matches.

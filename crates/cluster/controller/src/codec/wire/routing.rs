@@ -177,7 +177,7 @@ pub(in crate::codec) struct Queue {
     /// then. Contains only fields 7 to 16 and 20 to 26.
     #[prost(message, optional, boxed, tag = "17")]
     pub(in crate::codec) declared: Option<Box<Queue>>,
-    /// Added in feature level 19, like all following fields.
+    /// Added in feature level 19, like the fields up to 26.
     #[prost(btree_map = "string, message", tag = "18")]
     pub(in crate::codec) arguments: BTreeMap<String, Argument>,
     #[prost(bool, tag = "19")]
@@ -197,6 +197,17 @@ pub(in crate::codec) struct Queue {
     pub(in crate::codec) source_topic: Option<String>,
     #[prost(uint32, tag = "26")]
     pub(in crate::codec) source_partition: u32,
+    /// Added in feature level 20.
+    #[prost(message, repeated, tag = "27")]
+    pub(in crate::codec) earlier_ttls: Vec<EarlierTtl>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::codec) struct EarlierTtl {
+    #[prost(int64, tag = "1")]
+    pub(in crate::codec) until_ms: i64,
+    #[prost(uint64, optional, tag = "2")]
+    pub(in crate::codec) ttl_ms: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
