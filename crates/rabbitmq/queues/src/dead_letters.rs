@@ -43,6 +43,8 @@ pub(crate) struct Original {
 /// Why a message gets no dead letter.
 #[derive(Clone, Copy)]
 pub(crate) enum NoCopy {
+    /// The queue has no dead-letter exchange, so the message is only removed.
+    Unwanted,
     /// The log no longer contains the message, so it is removed from its queue.
     Deleted,
     /// The message cannot be read now, so it is redelivered.
@@ -53,7 +55,7 @@ impl Original {
     /// Settles a message without a copy.
     pub(crate) fn settle(held: Held, confirmation: Option<Confirmation>, reason: NoCopy) {
         let missing = match reason {
-            NoCopy::Deleted => 0,
+            NoCopy::Unwanted | NoCopy::Deleted => 0,
             NoCopy::Unreadable => 1,
         };
         drop(Self { held: Some(held), confirmation, missing: AtomicUsize::new(missing) });

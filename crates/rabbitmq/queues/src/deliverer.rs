@@ -37,7 +37,7 @@ pub struct Delivery {
     pub is_redelivered: bool,
     /// Reports the outcome.
     pub held: Held,
-    /// `None` if the queue drops rejected messages.
+    /// `None` for a stream.
     pub rejectable: Option<Box<Rejectable>>,
 }
 
@@ -93,16 +93,18 @@ impl Deliverer {
         confirmation: Option<Confirmation>,
         amend: impl FnOnce(&mut PublishedMessage),
     ) -> Result<(), BrokerError> {
-        match rejected.record().await {
-            Ok(Some(record)) => {
-                let mut message = read_stored(&record, &rejected.queue.name);
+        let queue = rejected.queue(&self.queues.broker);
+        let record = match queue.properties.options.dead_letter_exchange {
+            Some(_) => rejected.record().await,
+            None => Err(NoCopy::Unwanted),
+        };
+        match record {
+            Ok(record) => {
+                let mut message = read_stored(&record, &queue.name);
                 amend(&mut message);
-                self.dead_letters
-                    .publish(&rejected.queue, message, Some(held), Death::Rejected, confirmation)
-                    .await?;
+                self.dead_letters.publish(&queue, message, Some(held), Death::Rejected, confirmation).await?;
             }
-            Ok(None) => Original::settle(held, confirmation, NoCopy::Deleted),
-            Err(_) => Original::settle(held, confirmation, NoCopy::Unreadable),
+            Err(reason) => Original::settle(held, confirmation, reason),
         }
         Ok(())
     }

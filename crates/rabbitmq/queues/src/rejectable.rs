@@ -1,29 +1,30 @@
 //! What a node remembers of a delivered message, so that it can write a dead letter if the client rejects it.
 //!
-//! A client without a prefetch limit may hold a whole queue. Its messages stay in memory only while there is room. The
-//! others are read from the log again.
+//! A client without a prefetch limit may hold a whole queue. Its messages stay in memory only while there is room, and
+//! only if the queue has a dead-letter exchange already. The others are read from the log again.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_broker::{OutboundBudget, OutboundBytes};
+use highwater_broker::{Broker, OutboundBudget, OutboundBytes};
 use highwater_consumer_groups::share::ShareDelivery;
 use highwater_records::Record;
 use highwater_routing::Queue;
 use highwater_types::TimestampMs;
-use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 use crate::Message;
+use crate::dead_letters::NoCopy;
 use crate::queue_log::QueueLog;
 use crate::recent_records::size;
 
 /// Outlasts an election. The client's further commands wait meanwhile.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A delivered message of a queue with a dead-letter exchange; see [`Deliverer::reject`](crate::Deliverer::reject).
+/// A delivered message; see [`Deliverer::reject`](crate::Deliverer::reject).
 pub struct Rejectable {
-    pub(crate) queue: Arc<Queue>,
+    /// As it was at the delivery.
+    queue: Arc<Queue>,
     delivery: ShareDelivery,
     content: Content,
 }
@@ -34,18 +35,27 @@ enum Content {
 }
 
 impl Rejectable {
-    /// Returns `None` if the queue drops rejected messages. Boxed, because the map of all delivered messages moves its
-    /// entries.
+    /// Returns `None` for a stream. Boxed, because the map of all delivered messages moves its entries.
     pub(crate) fn new(queue: &Arc<Queue>, message: &Message, budget: &OutboundBudget) -> Option<Box<Self>> {
-        queue.properties.options.dead_letter_exchange.as_ref()?;
         let Message { record, delivery, log, .. } = message;
-        let bytes = size(record);
+        let bytes = queue.properties.options.dead_letter_exchange.as_ref().map(|_| size(record));
         // Clients can hold messages forever, so half of the budget is left for reading ahead.
-        let content = match budget.held_bytes() + bytes <= budget.capacity_bytes() / 2 {
-            true => Content::InMemory { record: record.clone(), _memory: budget.count(bytes) },
-            false => Content::InLog { log: log.clone()?, timestamp: record.timestamp },
+        let content = match bytes.filter(|bytes| budget.held_bytes() + bytes <= budget.capacity_bytes() / 2) {
+            Some(bytes) => Content::InMemory { record: record.clone(), _memory: budget.count(bytes) },
+            None => Content::InLog { log: log.clone()?, timestamp: record.timestamp },
         };
         Some(Box::new(Self { queue: Arc::clone(queue), delivery: *delivery, content }))
+    }
+
+    /// Returns the queue with the settings for the rejection. A policy applies at once, as in RabbitMQ. After
+    /// `queue alter`, a held message keeps the dead-letter exchange that it had at its delivery.
+    pub(crate) fn queue(&self, broker: &Broker) -> Arc<Queue> {
+        let current = broker.queues().refreshed(&self.queue);
+        let is_altered = current.own_options() != self.queue.own_options();
+        match is_altered && self.queue.properties.options.dead_letter_exchange.is_some() {
+            true => Arc::clone(&self.queue),
+            false => current,
+        }
     }
 
     /// Returns how often the message had been returned to its queue before this delivery.
@@ -53,14 +63,15 @@ impl Rejectable {
         self.delivery.returns
     }
 
-    /// Returns `None` if the message or its queue has been deleted.
-    pub(crate) async fn record(&self) -> Result<Option<Record>, Elapsed> {
+    pub(crate) async fn record(&self) -> Result<Record, NoCopy> {
         match &self.content {
-            Content::InMemory { record, .. } => Ok(Some(record.clone())),
+            Content::InMemory { record, .. } => Ok(record.clone()),
             Content::InLog { log, timestamp } => {
-                let read = timeout(READ_TIMEOUT, Box::pin(log.read(self.delivery))).await?;
-                // A log that has lost its end may have another message at this offset.
-                Ok(read.ok().flatten().filter(|record| record.timestamp == *timestamp))
+                match timeout(READ_TIMEOUT, Box::pin(log.read(self.delivery))).await {
+                    // A log that has lost its end may have another message at this offset.
+                    Ok(Ok(read)) => read.filter(|record| record.timestamp == *timestamp).ok_or(NoCopy::Deleted),
+                    Ok(Err(_)) | Err(_) => Err(NoCopy::Unreadable),
+                }
             }
         }
     }

@@ -75,7 +75,7 @@ struct Unsent {
 
 struct Delivered {
     held: Held,
-    /// `None` if the queue drops rejected messages.
+    /// `None` for a stream.
     rejectable: Option<Box<Rejectable>>,
     /// `None` until the message is sent, and if the queue has no consumer timeout.
     overdue_at: Option<Instant>,

@@ -24,7 +24,7 @@ pub(super) struct Unacknowledged {
 /// A delivered message.
 pub(super) struct Delivered {
     pub(super) held: Held,
-    /// `None` if the queue drops rejected messages.
+    /// `None` for a stream.
     pub(super) rejectable: Option<Box<Rejectable>>,
     /// `None` without a consumer timeout.
     pub(super) deadline: Option<Box<Deadline>>,
