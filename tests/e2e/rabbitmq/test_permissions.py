@@ -84,7 +84,7 @@ def test_a_wrong_password_is_refused_and_so_is_a_connection_without_tls_by_defau
         pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", guarded.ports["amqp"][0]))
 
 
-def test_only_guest_needs_a_loopback_address(node):
+def test_only_guest_needs_a_loopback_address_unless_a_setting_lets_it_in(node):
     own = [word for word in subprocess.run(["hostname", "-I"], capture_output=True, text=True).stdout.split() if "." in word]
     if not own:
         pytest.skip("this machine has only loopback addresses")
@@ -99,6 +99,9 @@ def test_only_guest_needs_a_loopback_address(node):
     assert status("127.0.0.1", "/api/whoami", guest) == status(own[0], "/api/whoami", other) == 200
     assert status(own[0], "/api/whoami", guest) == status(own[0], "/api/whoami") == 401
     assert status(own[0], "/metrics") == 403
+    for value, expected in [("true", 200), ("false", 401)]:
+        node.run(f"cluster set amqp.remote.guest.enable={value}")
+        assert status(own[0], "/api/whoami", guest) == expected
 
 
 # The names that a request needs each right for. The queue `q` and the exchanges `x` and `y` exist.

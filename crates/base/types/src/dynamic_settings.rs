@@ -127,6 +127,8 @@ pub const TRANSACTION_TIMEOUT_MAX: Setting = Setting::without_field(
     "Longest timeout that a producer may choose for its transactions.",
 );
 
+/// Whether RabbitMQ's account `guest` can log in from other machines.
+pub const AMQP_REMOTE_GUEST: &str = "amqp.remote.guest.enable";
 /// Whether the cluster writes restore points to its bucket.
 pub const BACKUP_ENABLE: &str = "backup.enable";
 /// Time between two restore points.
@@ -148,6 +150,12 @@ pub const TOPIC_UNDELETE: &str = "topic.undelete.ms";
 
 /// Settings of the whole cluster that Kafka does not have, ordered by name.
 pub const CLUSTER_SETTINGS: &[Setting] = &[
+    Setting::without_field(
+        AMQP_REMOTE_GUEST,
+        SettingType::Choice { supported: &["true", "false"], unsupported: &[] },
+        "false",
+        "Whether the account guest can log in from other machines, like RabbitMQ's loopback_users = none.",
+    ),
     Setting::without_field(
         BACKUP_ENABLE,
         SettingType::Choice { supported: &["true", "false"], unsupported: &[] },

@@ -54,7 +54,7 @@ pub enum Role {
 }
 
 impl Account {
-    /// Returns whether the password of an account works from an address. Everybody knows that of [`GUEST`].
+    /// Returns whether the password of an account works from an address by default. Everybody knows that of [`GUEST`].
     pub fn may_log_in_from(user: &str, address: Option<IpAddr>) -> bool {
         user != GUEST || address.is_some_and(|address| address.to_canonical().is_loopback())
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_types::dynamic_settings::{
-    BACKUP_ENABLE, BALANCE_ENABLE, CLUSTER_NAME, CLUSTER_SETTINGS, REPLICATION_THROTTLES, group_setting,
-    node_setting,
+    AMQP_REMOTE_GUEST, BACKUP_ENABLE, BALANCE_ENABLE, CLUSTER_NAME, CLUSTER_SETTINGS, REPLICATION_THROTTLES,
+    group_setting, node_setting,
 };
 use highwater_types::topic_config::Setting;
 use highwater_types::{ClusterId, ConfigError, ConfigOverrides, NodeId, TopicConfig};
@@ -88,6 +88,11 @@ impl SettingsRecords {
             "" => id.generated_name(),
             name => name.to_owned(),
         }
+    }
+
+    /// Returns whether the account `guest` can log in from other machines.
+    pub fn allows_remote_guest(&self) -> bool {
+        self.of_cluster(AMQP_REMOTE_GUEST) == "true"
     }
 
     /// Returns whether the cluster writes restore points.

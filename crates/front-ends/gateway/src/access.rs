@@ -191,9 +191,10 @@ impl Access {
         let hash = self.broker.cluster().access().account_password(user).map(|stored| stored.hash.clone());
         if let Some(hash) = hash.filter(|hash| hash.matches(password)) {
             drop(turn);
-            if !Account::may_log_in_from(user, host) {
-                self.note_failed_login(user, host, &"this user can log in only from the node's own machine")
-                    .await;
+            if !admits_account(&self.broker, user, host) {
+                let reason =
+                    "this user can log in from another machine only with amqp.remote.guest.enable=true";
+                self.note_failed_login(user, host, &reason).await;
                 return Err(wrong_password());
             }
             self.note_login();
@@ -344,6 +345,11 @@ impl Access {
             .find(|credential| credential.mechanism == mechanism)
             .cloned()
     }
+}
+
+/// Returns whether the password of an account works from an address.
+fn admits_account(broker: &Broker, user: &str, host: Option<IpAddr>) -> bool {
+    Account::may_log_in_from(user, host) || broker.cluster().settings().allows_remote_guest()
 }
 
 /// Returns the error for a failed login. It does not reveal whether the user exists.

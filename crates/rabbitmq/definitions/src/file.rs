@@ -199,9 +199,9 @@ impl DefinitionsFile {
                     "{key}: 'type' is ignored, as in RabbitMQ; the argument x-queue-type sets it"
                 ));
             }
-            Object::User(_) if key.name == GUEST => {
-                self.report.note(&format!("{key} can log in only from a node's own machine"))
-            }
+            Object::User(_) if key.name == GUEST => self.report.note(&format!(
+                "{key} can log in only from a node's own machine, unless amqp.remote.guest.enable is true"
+            )),
             _ => {}
         }
         true

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use highwater_types::dynamic_settings::{
-    CLUSTER_NAME, CLUSTER_SETTINGS, SHARE_ISOLATION_LEVEL, TRANSACTION_TIMEOUT_MAX, needs_bucket,
+    AMQP_REMOTE_GUEST, CLUSTER_NAME, CLUSTER_SETTINGS, SHARE_ISOLATION_LEVEL, TRANSACTION_TIMEOUT_MAX,
+    needs_bucket,
 };
 use highwater_types::topic_config::{DELETION_PROTECTION, SCHEMA_SETTINGS, Setting};
 use highwater_types::{ConfigOverrides, NodeId, TimestampMs, TopicConfig, TopicId, TopicName};
@@ -105,6 +106,9 @@ pub(super) fn check_level(
     }
     if setting.name == SHARE_ISOLATION_LEVEL {
         return image.require(FeatureLevel::SHARE_ISOLATION);
+    }
+    if setting.name == AMQP_REMOTE_GUEST {
+        return image.require(FeatureLevel::RABBITMQ_PARITY);
     }
     if setting.name == CLUSTER_NAME {
         return image.require(FeatureLevel::CLUSTER_NAMES);

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use highwater_access::{
-    ADMIN, ANONYMOUS, AccessRule, Account, Operation, Permission, Requester, Resource, ResourceKind,
+    ADMIN, ANONYMOUS, AccessRule, Operation, Permission, Requester, Resource, ResourceKind,
 };
 use highwater_broker::{AccessRecords, Broker, BrokerError};
 use highwater_types::ErrorCode;
@@ -16,8 +16,8 @@ use parking_lot::{Mutex, RwLock};
 
 pub use self::host_permissions::HostPermissions;
 use self::host_permissions::Verdicts;
-use super::AUDIT;
 use super::principal::Principal;
+use super::{AUDIT, admits_account};
 
 /// The rights of one client. Clones are cheap.
 #[derive(Clone)]
@@ -72,7 +72,7 @@ impl Rights {
     pub fn of_account(&self) -> Self {
         self.changed(|limited| {
             limited.is_account = true;
-            if limited.principal.user().is_some_and(|user| !Account::may_log_in_from(user, limited.host)) {
+            if !limited.is_address_allowed() {
                 limited.principal = Principal::Nobody;
             }
         })
@@ -297,7 +297,12 @@ impl Limited {
     fn is_valid(&self, records: &AccessRecords) -> bool {
         let renewed = self.renewed.read();
         let login = renewed.as_ref().unwrap_or(&self.principal);
-        login.is_valid(records, || self.broker.clock().latest())
+        login.is_valid(records, || self.broker.clock().latest()) && self.is_address_allowed()
+    }
+
+    fn is_address_allowed(&self) -> bool {
+        !self.is_account
+            || self.principal.user().is_none_or(|user| admits_account(&self.broker, user, self.host))
     }
 }
 
