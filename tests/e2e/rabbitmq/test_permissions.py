@@ -190,6 +190,20 @@ def test_a_running_consumer_is_cancelled_after_it_has_lost_its_permission(node, 
     assert next_message(publisher, "jobs")[2] == b"second"
 
 
+def test_a_new_hash_ends_a_login_only_if_it_is_of_another_password(node, connect):
+    def store(password, salt):
+        hashed = base64.b64encode(salt + hashlib.sha512(salt + password.encode()).digest()).decode()
+        node.admin.put(path("users", user), password_hash=hashed, hashing_algorithm="rabbit_password_hashing_sha512", tags="")
+
+    channel = confirming(connect(node, "/", user := node.account()))
+    for salt in [b"1111", b"2222"]:
+        store(PASSWORD, salt)
+        channel.basic_publish("amq.fanout", "", b"")
+    store("another", b"2222")
+    with pytest.raises(pika.exceptions.ConnectionClosedByBroker):
+        channel.basic_publish("amq.fanout", "", b"")
+
+
 def test_permissions_and_logins_end_with_their_host_or_their_user(node, shop, connect):
     node.permit(user := node.account(), shop)
     node.admin.delete(path("vhosts", shop))

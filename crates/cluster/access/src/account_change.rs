@@ -59,7 +59,7 @@ pub enum PasswordChange {
     Keep,
     /// The account can no longer log in with a password.
     Remove,
-    /// Another hash ends the logins with the old one.
+    /// Another password ends the logins with the old one.
     Set(AccountPassword),
 }
 

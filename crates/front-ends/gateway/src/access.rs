@@ -13,6 +13,7 @@ mod identity_provider;
 mod login_stats;
 pub mod logins;
 mod principal;
+mod proven_password;
 pub(crate) mod required_rights;
 mod rights;
 
@@ -35,6 +36,7 @@ use self::authorization::Authorization;
 use self::identity_provider::IdentityProvider;
 use self::logins::Logins;
 use self::principal::Credential;
+use self::proven_password::ProvenPassword;
 use crate::quotas::Quotas;
 
 pub use self::identity_provider::OidcConfig;
@@ -189,7 +191,7 @@ impl Access {
     ) -> Result<PasswordLogin, BrokerError> {
         let turn = Arc::clone(&self.password_checks).acquire_owned().await;
         let hash = self.broker.cluster().access().account_password(user).map(|stored| stored.hash.clone());
-        if let Some(hash) = hash.filter(|hash| hash.matches(password)) {
+        if let Some(proven) = hash.and_then(|hash| ProvenPassword::new(password, &hash)) {
             drop(turn);
             if !admits_account(&self.broker, user, host) {
                 let reason =
@@ -198,7 +200,7 @@ impl Access {
                 return Err(wrong_password());
             }
             self.note_login();
-            return Ok(PasswordLogin { user: user.to_owned(), credential: Credential::Hash(hash) });
+            return Ok(PasswordLogin { user: user.to_owned(), credential: Credential::Hash(proven) });
         }
         // Kafka's tools can set a different password for each SCRAM mechanism, so check the password against
         // the credentials of every mechanism. For an unknown user, use fake credentials, so that the check

@@ -42,12 +42,16 @@ impl Session {
         });
         let random = Arc::clone(self.broker.random());
         Box::pin(async move {
-            let same = current?
-                .filter(|current| current.hash.algorithm() == algorithm && current.hash.matches(&password));
+            let same = current?.filter(|current| current.hash.matches(&password));
             let (mut short_salt, mut salt) = ([0; 4], [0; RANDOM_BYTES]);
             random.fill(&mut short_salt);
             random.fill(&mut salt);
-            let mut hashed = same.unwrap_or_else(|| PasswordHash::new(algorithm, &password, short_salt).into());
+            let fresh = PasswordHash::new(algorithm, &password, short_salt);
+            let mut hashed = match same {
+                Some(same) if same.hash.algorithm() == algorithm => same,
+                Some(same) => AccountPassword { hash: fresh, ..same },
+                None => fresh.into(),
+            };
             if hashed.scram.is_empty() && !password.is_empty() {
                 let hash =
                     move || Mechanism::ALL.map(|mechanism| ScramCredential::new(mechanism, &password, salt));

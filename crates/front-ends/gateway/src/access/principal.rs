@@ -1,8 +1,10 @@
 //! Identity of a client, and the lifetime of its login.
 
-use highwater_access::{ADMIN, PasswordHash, ScramCredential, ScramExchange, TokenUser};
+use highwater_access::{ADMIN, ScramCredential, ScramExchange, TokenUser};
 use highwater_broker::{AccessRecords, Broker};
 use highwater_types::TimestampMs;
+
+use super::proven_password::ProvenPassword;
 
 /// Identity of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,7 +47,7 @@ pub struct PasswordLogin {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Credential {
     Scram(ScramCredential),
-    Hash(PasswordHash),
+    Hash(ProvenPassword),
 }
 
 impl Principal {
@@ -110,7 +112,7 @@ impl PasswordLogin {
     fn is_of_account(&self, records: &AccessRecords) -> bool {
         records.account_password(&self.user).is_some_and(|password| match &self.credential {
             Credential::Scram(credential) => password.scram.contains(credential),
-            Credential::Hash(hash) => password.hash == *hash,
+            Credential::Hash(proven) => proven.matches(&password.hash),
         })
     }
 }
