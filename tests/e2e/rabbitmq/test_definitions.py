@@ -183,7 +183,7 @@ def test_a_file_may_exceed_the_usual_size_of_a_grpc_message(broker, host):
     assert changes(load(broker, {"explanation": "x" * (5 << 20), "exchanges": [{"vhost": host, "name": "x"}]})) == 1
 
 
-def test_users_keep_their_passwords_and_admin_is_renamed(guarded, connect):
+def test_users_keep_their_passwords_and_their_names(guarded, connect):
     users = [
         {"name": "admin", "password_hash": hashed("sha256")},
         {"name": "from-3.5", "password_hash": hashed("md5")},
@@ -192,10 +192,10 @@ def test_users_keep_their_passwords_and_admin_is_renamed(guarded, connect):
     ]
     permissions = [permission("/", user["name"]) for user in users]
     report = load(guarded, {"users": [user | {"tags": ""} for user in users], "permissions": permissions})
-    assert_each_is_named(report["notes"], "renamed 'rabbitmq-admin'")
-    for user in ["rabbitmq-admin", "from-3.5", "long-hash"]:
+    assert_each_is_named(report["notes"], "call it 'rabbitmq-admin'")
+    for user in ["admin", "rabbitmq-admin", "from-3.5", "long-hash"]:
         connect(guarded, "/", user)
-    for user, password in [("admin", PASSWORD), ("no-hash", "")]:
+    for user, password in [("admin", "wrong"), ("no-hash", "")]:
         with pytest.raises(pika.exceptions.ProbableAuthenticationError):
             connect(guarded, "/", user, password)
 

@@ -326,12 +326,46 @@ def test_an_administrator_manages_accounts_but_no_user_with_rules(node):
     administrator.put(path("users", ruled), password="allowed", tags="")
     for user in [ruled, "certified"]:
         node.run("acl add", user, "read", "--topic", "ledger")
-    for user in [ruled, "certified", "admin"]:
+    for user in [ruled, "certified", "ANONYMOUS"]:
         assert administrator.send("PUT", path("users", user), json={"password": "mine", "tags": ""}).status_code in {400, 401}
     assert not administrator.get(path("users", ruled)).get("password_hash")
     assert node.api(node.account(tags="monitoring,policymaker")).send("GET", "/users").status_code == 401
     node.run("acl add", restricted := node.account(tags="administrator"), "read", "--topic", "ledger", "--deny")
     assert node.api(restricted).send("PUT", "/users/second", json={"password": "mine", "tags": ""}).status_code == 401
+
+
+def test_an_account_named_admin_keeps_its_name_for_rabbitmqs_programs(node, shop, connect):
+    api = node.api(node.account(shop, "admin"))
+    node.run("rabbitmq user set admin --tags administrator")
+    api.put(path("topic-permissions", shop, "admin"), exchange="amq.topic", write="^{username}$", read="")
+    for name in ["admin", "rabbitmq-admin"]:
+        confirming(connect(node, shop, name)).basic_publish("amq.topic", "admin", b"", pika.BasicProperties(user_id=name))
+        assert node.api(name).get("/whoami")["name"] == api.get(path("users", name))["name"] == name
+        assert {permission["user"] for permission in api.get(path("users", name, "permissions"))} == {name}
+    assert {opened["user"] for opened in api.get("/connections/username/admin")} == {"admin"}
+    for users in [api.get("/users"), api.get("/definitions")["users"]]:
+        assert [user["name"] for user in users if "admin" in user["name"]] == ["admin"]
+    node.admin.delete("/users/admin")
+    cannot_connect("403", node, shop, "admin")
+
+
+def test_an_account_named_admin_neither_becomes_nor_replaces_the_clusters_admin(node, connect, tmp_path):
+    (file := tmp_path / "password").write_text(own := "the password of the cluster's admin")
+    node.run("user create admin --password-file", file)
+    node.api(node.account(name="admin", tags="administrator")).put("/users/admin", password=PASSWORD, tags="administrator")
+    queue, direct = node.adopted_queue(), node.own_api(auth=("admin", PASSWORD))
+    for client in [direct, node.own_api(cookies=direct.send("POST", "/login").cookies)]:
+        assert [client.send("GET", target).status_code for target in [f"/v1/topics/{queue}", "/v1/users"]] == [403, 403]
+    kafka = AdminClient({
+        "bootstrap.servers": node.address("kafka"), "security.protocol": "SASL_SSL", "ssl.ca.location": str(node.secrets / "ca.pem"),
+        "sasl.mechanisms": "PLAIN", "sasl.username": "admin", "sasl.password": PASSWORD,
+    })
+    assert kafka.list_topics(timeout=PATIENCE_SECONDS).topics == {}
+    with refused():
+        connect(node, "/", "admin").channel().basic_get(queue)
+    node.own_api(auth=("admin", own)).get("/v1/users")
+    node.api("admin").delete("/users/admin")
+    node.own_api(auth=("admin", own)).get("/v1/users")
 
 
 def test_a_restore_brings_accounts_back_and_gives_a_new_one_no_saved_rule(tmp_path):

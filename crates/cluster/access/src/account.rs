@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use highwater_routing::HostName;
 
-use crate::{GUEST, PasswordHash, Permissions, ScramCredential, TopicPermissions};
+use crate::{ADMIN, GUEST, IMPORTED_ADMIN, PasswordHash, Permissions, ScramCredential, TopicPermissions};
 
 /// A user in RabbitMQ's model. Its tags and permissions also apply if the user logs in with a certificate or a token.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -54,6 +54,19 @@ pub enum Role {
 }
 
 impl Account {
+    /// Returns the cluster's name for a user of RabbitMQ.
+    ///
+    /// [`ADMIN`] has full access, so no account has that name. It is replaced where it enters, in a login or a definition.
+    /// Rules, quotas, forwarded calls, stored messages and older nodes therefore cannot confuse the two users.
+    pub fn stored_name(user: &str) -> &str {
+        if user == ADMIN { IMPORTED_ADMIN } else { user }
+    }
+
+    /// Reverses [`Account::stored_name`] for RabbitMQ's tools. No right may depend on the result.
+    pub fn shown_name(user: &str) -> &str {
+        if user == IMPORTED_ADMIN { ADMIN } else { user }
+    }
+
     /// Returns whether the password of an account works from an address by default. Everybody knows that of [`GUEST`].
     pub fn may_log_in_from(user: &str, address: Option<IpAddr>) -> bool {
         user != GUEST || address.is_some_and(|address| address.to_canonical().is_loopback())

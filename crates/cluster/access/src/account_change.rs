@@ -4,8 +4,7 @@ use highwater_routing::{HostName, RoutingError};
 use highwater_types::limits::ACCESS_NAME_BYTES_MAX;
 
 use crate::{
-    ADMIN, ANONYMOUS, Account, AccountLimits, AccountPassword, HashAlgorithm, IMPORTED_ADMIN, Permissions,
-    TopicPermissions,
+    ADMIN, ANONYMOUS, Account, AccountLimits, AccountPassword, HashAlgorithm, Permissions, TopicPermissions,
 };
 
 /// RabbitMQ knows five tags. The rest leaves room for an installation's own.
@@ -105,7 +104,7 @@ pub enum AccountError {
         user: String,
     },
     /// Access rules give the name a special meaning.
-    #[error("the user name '{user}' is reserved in Highwater; choose another one, such as '{IMPORTED_ADMIN}'")]
+    #[error("the user name '{user}' is reserved in Highwater; choose another one")]
     ReservedName {
         /// The name.
         user: String,

@@ -37,7 +37,7 @@ pub use token::{TokenError, TokenKeys, TokenRules, TokenUser, is_token};
 /// User with full access. No rule can restrict this user, so administrators cannot lock themselves out.
 pub const ADMIN: &str = "admin";
 
-/// The name that RabbitMQ's user `admin` gets in an import, because [`ADMIN`] has full access.
+/// The cluster's name for RabbitMQ's user `admin`; see [`Account::stored_name`].
 pub const IMPORTED_ADMIN: &str = "rabbitmq-admin";
 
 /// RabbitMQ's default account.

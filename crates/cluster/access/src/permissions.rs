@@ -77,6 +77,11 @@ impl TopicPermissions {
         Ok(Self { write: template(write)?, read: template(read)? })
     }
 
+    /// Returns a pattern that allows the same routing keys after its user has got another name.
+    pub fn renamed(pattern: &str, from: &str, to: &str) -> String {
+        if from == to { pattern.to_owned() } else { pattern.replace("{username}", &Pattern::escape(from)) }
+    }
+
     /// Returns the pattern for the routing keys of messages, as it was given.
     pub fn write(&self) -> &str {
         &self.write.given

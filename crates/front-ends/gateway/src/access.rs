@@ -28,7 +28,7 @@ use highwater_broker::{Broker, BrokerError};
 use highwater_tls::{CertificateOwner, PeerOwner};
 use highwater_types::{ErrorCode, NodeId, TimestampMs, parallelism};
 use http::HeaderValue;
-use tokio::sync::Semaphore;
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
@@ -190,18 +190,42 @@ impl Access {
         host: Option<IpAddr>,
     ) -> Result<PasswordLogin, BrokerError> {
         let turn = Arc::clone(&self.password_checks).acquire_owned().await;
-        let hash = self.broker.cluster().access().account_password(user).map(|stored| stored.hash.clone());
-        if let Some(proven) = hash.and_then(|hash| ProvenPassword::new(password, &hash)) {
+        let (records, account) = (self.broker.cluster().access(), Account::stored_name(user));
+        let proven =
+            records.account_password(account).and_then(|stored| ProvenPassword::new(password, &stored.hash));
+        // Both the cluster's `admin` and an account log in with that name. The account must not lock the other out.
+        let scram = if proven.is_none() || records.users.contains_key(user) {
+            self.matching_credential(user, password, turn).await
+        } else {
             drop(turn);
-            if !admits_account(&self.broker, user, host) {
+            None
+        };
+        let (stored_name, credential) = match (scram, proven) {
+            (Some(credential), _) => (user, Credential::Scram(credential)),
+            (None, Some(proven)) if admits_account(&self.broker, account, host) => {
+                (account, Credential::Hash(proven))
+            }
+            (None, Some(_)) => {
                 let reason =
                     "this user can log in from another machine only with amqp.remote.guest.enable=true";
                 self.note_failed_login(user, host, &reason).await;
                 return Err(wrong_password());
             }
-            self.note_login();
-            return Ok(PasswordLogin { user: user.to_owned(), credential: Credential::Hash(proven) });
-        }
+            (None, None) => {
+                self.note_failed_login(user, host, &ScramError::WrongPassword).await;
+                return Err(wrong_password());
+            }
+        };
+        self.note_login();
+        Ok(PasswordLogin { user: stored_name.to_owned(), is_renamed: stored_name != user, credential })
+    }
+
+    async fn matching_credential(
+        &self,
+        user: &str,
+        password: &str,
+        turn: Result<OwnedSemaphorePermit, AcquireError>,
+    ) -> Option<ScramCredential> {
         // Kafka's tools can set a different password for each SCRAM mechanism, so check the password against
         // the credentials of every mechanism. For an unknown user, use fake credentials, so that the check
         // takes just as long.
@@ -214,16 +238,7 @@ impl Access {
             let _turn = turn;
             credentials.into_iter().find(|credential| credential.matches(&password))
         };
-        match spawn_blocking(check).await.unwrap_or_default() {
-            Some(credential) => {
-                self.note_login();
-                Ok(PasswordLogin { user: user.to_owned(), credential: Credential::Scram(credential) })
-            }
-            None => {
-                self.note_failed_login(user, host, &ScramError::WrongPassword).await;
-                Err(wrong_password())
-            }
-        }
+        spawn_blocking(check).await.unwrap_or_default()
     }
 
     /// Returns the remaining lifetime of a login in milliseconds, or 0 if the login has no expiry time.

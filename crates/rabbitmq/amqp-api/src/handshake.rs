@@ -218,7 +218,7 @@ async fn log_in(
     let (user, password) = password.ok_or_else(malformed)?;
     let login = check_secret(access, &user, &password, host).await.map_err(refused)?;
     // A token names its user, so the name that the client sends with it has no meaning.
-    let user = login.user().unwrap_or(&user).into();
+    let user = login.user().and(login.login_name()).unwrap_or(&user).into();
     Ok((access.rights(login, host), Some(user)))
 }
 

@@ -75,7 +75,7 @@ impl Export {
                 queue.properties.exclusive_to.is_none() && !name.starts_with(Queue::GENERATED_PREFIX)
             })
         };
-        let mut entry = object.to_json();
+        let mut entry = object.to_rabbitmq_json();
         match object {
             Object::Host(_) => {
                 _ = remove(&mut entry, &|field| !["name", "description", "tags", "metadata"].contains(&field))

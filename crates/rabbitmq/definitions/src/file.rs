@@ -107,12 +107,12 @@ impl DefinitionsFile {
         (steps, self.report)
     }
 
-    fn read_sections(&mut self, mut sections: Map<String, Value>) {
+    fn read_sections(&mut self, sections: Map<String, Value>) {
         if let Err(problem) = check_scope(&sections, self.options.host.is_some()) {
             return self.report.problems.add(problem);
         }
         if self.options.host.is_none() {
-            self.rename_admin(&mut sections);
+            self.check_admin(&sections);
         } else if let Some(metadata) = sections.get("metadata").filter(|metadata| metadata.is_object()) {
             let name = self.options.host.as_ref().map(HostName::as_str);
             self.read_entry(Kind::Host, "metadata", &json!({ "name": name, "metadata": metadata }));
@@ -217,31 +217,17 @@ impl DefinitionsFile {
         }
     }
 
-    fn rename_admin(&mut self, sections: &mut Map<String, Value>) {
+    fn check_admin(&mut self, sections: &Map<String, Value>) {
         let has_user = |name: &str| entries(sections, Kind::User).any(|user| user["name"] == name);
         if has_user(ADMIN) && has_user(IMPORTED_ADMIN) {
             self.report.problems.add(&format!(
                 "user '{ADMIN}' would become '{IMPORTED_ADMIN}', which the file has too; rename one of them"
             ));
         }
-        let mut is_renamed = false;
-        for (kind, field) in [(Kind::User, "name"), (Kind::Permission, "user"), (Kind::TopicPermission, "user")]
-        {
-            let entries = sections.get_mut(kind.section()).and_then(Value::as_array_mut);
-            for entry in entries.into_iter().flatten().filter(|entry| entry[field] == ADMIN) {
-                (entry[field], is_renamed) = (IMPORTED_ADMIN.into(), true);
-                for pattern in ["write", "read"].into_iter().filter(|_| kind == Kind::TopicPermission) {
-                    // The programs go on using the routing keys with the old name.
-                    if let Value::String(pattern) = &mut entry[pattern] {
-                        *pattern = pattern.replace("{username}", ADMIN);
-                    }
-                }
-            }
-        }
-        if is_renamed {
+        if has_user(ADMIN) {
             self.report.note(&format!(
-                "user '{ADMIN}' is renamed '{IMPORTED_ADMIN}', because '{ADMIN}' has full access to the cluster; \
-                 its programs must log in with the new name"
+                "user '{ADMIN}' keeps its login, but gets no rights to the cluster; access rules, quotas and logs \
+                 call it '{IMPORTED_ADMIN}'"
             ));
         }
     }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use highwater_access::Account;
 use highwater_routing::HostName;
 
 /// Identifies an object. Bindings that differ only in their arguments have the same key.
@@ -36,8 +37,10 @@ pub enum Kind {
 }
 
 impl Key {
-    /// Returns a key without a detail.
+    /// Returns a key without a detail. A user gets its [`Account::stored_name`].
     pub fn new(kind: Kind, host: &HostName, name: &str) -> Self {
+        let is_user = matches!(kind, Kind::User | Kind::Permission | Kind::TopicPermission);
+        let name = if is_user { Account::stored_name(name) } else { name };
         Self { kind, host: host.clone(), name: name.to_owned(), detail: None }
     }
 }

@@ -1,7 +1,7 @@
 //! The AMQP connections of all nodes, with their channels and consumers. A user sees and closes its own connections.
 //! The tag `monitoring` sees all, and `administrator` closes all.
 
-use highwater_access::Role;
+use highwater_access::{Account, Role};
 use highwater_monitor::{AmqpChannel, AmqpConnection, AmqpConsumer};
 use highwater_types::NodeId;
 use serde_json::{Value, json};
@@ -24,12 +24,12 @@ pub(crate) async fn selected(call: &Call, role: Role) -> Outcome<Vec<AmqpConnect
     let mut connections = call.api.monitor.amqp_connections().await?;
     connections.retain(|connection| {
         host.is_none_or(|host| host == connection.virtual_host)
-            && user.is_none_or(|user| user == connection.user)
+            && user.is_none_or(|user| Account::shown_name(user) == Account::shown_name(&connection.user))
             && name.is_none_or(|name| name == connection.name)
     });
     let owner = match name {
         Some(_) => Some(connections.first().ok_or_else(Reply::not_found)?.user.as_str()),
-        None => user,
+        None => user.map(Account::stored_name),
     };
     if owner.is_some() && owner != rights.user() {
         rights.require_role(role)?;
@@ -115,7 +115,7 @@ fn describe(connection: &AmqpConnection) -> Value {
         "name": connection.name,
         "node": node_name(NodeId(connection.node_id)),
         "vhost": connection.virtual_host,
-        "user": connection.user,
+        "user": Account::shown_name(&connection.user),
         "auth_mechanism": connection.mechanism,
         "type": "network",
         "protocol": "AMQP 0-9-1",
@@ -141,7 +141,7 @@ fn describe_channel(connection: &AmqpConnection, channel: &AmqpChannel) -> Value
         "number": channel.number,
         "node": node_name(NodeId(connection.node_id)),
         "vhost": connection.virtual_host,
-        "user": connection.user,
+        "user": Account::shown_name(&connection.user),
         "state": "running",
         "confirm": channel.confirms,
         "transactional": channel.is_transactional,
@@ -187,7 +187,7 @@ fn describe_consumer(
             "number": channel.number,
             "connection_name": connection.name,
             "node": node_name(NodeId(connection.node_id)),
-            "user": connection.user,
+            "user": Account::shown_name(&connection.user),
             "peer_host": connection.peer_host,
             "peer_port": connection.peer_port,
         },

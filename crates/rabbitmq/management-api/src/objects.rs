@@ -3,6 +3,7 @@
 
 use std::collections::HashSet;
 
+use highwater_access::{Account, IMPORTED_ADMIN};
 use highwater_definitions::{Key, Kind, Object};
 use highwater_management::ManagementError;
 use highwater_routing::HostName;
@@ -28,7 +29,7 @@ pub(crate) async fn one(call: &Call, kind: Kind) -> Outcome {
         Method::PUT => put(call, kind).await,
         Method::DELETE => delete(call, kind).await,
         _ => {
-            let json = call.management.get(&key(call, kind)).await?.to_json();
+            let json = describe(call, &call.management.get(&key(call, kind)).await?);
             call.show(if kind == Kind::HostLimits { as_parameter(json) } else { json })
         }
     }
@@ -75,7 +76,7 @@ pub(crate) async fn delete_users(call: &Call) -> Outcome {
     let names = names.ok_or_else(|| Reply::bad_request("the body needs a list of names in 'users'"))?;
     for user in call.management.list(Kind::User, None).await? {
         let key = user.key();
-        if names.contains(key.name.as_str()) {
+        if names.contains(key.name.as_str()) || names.contains(Account::shown_name(&key.name)) {
             match call.management.delete(&key).await {
                 Err(ManagementError::NotFound(_)) => {}
                 deleted => deleted?,
@@ -133,9 +134,17 @@ async fn selected(call: &Call, kind: Kind) -> Outcome<Vec<Value>> {
     let mut objects = call.management.list(kind, call.host_name().as_ref()).await?;
     if let Some(user) = call.variable("user") {
         call.management.get(&Key::new(Kind::User, &HostName::default(), user)).await?;
-        objects.retain(|object| object.key().name == user);
+        objects.retain(|object| object.key().name == Account::stored_name(user));
     }
-    Ok(objects.iter().map(Object::to_json).collect())
+    Ok(objects.iter().map(|object| describe(call, object)).collect())
+}
+
+/// Calls a user as the path does. Terraform would replace a user that it reads back under another name.
+fn describe(call: &Call, object: &Object) -> Value {
+    match call.variable("user").unwrap_or(call.name()) {
+        IMPORTED_ADMIN => object.to_json(),
+        _ => object.to_rabbitmq_json(),
+    }
 }
 
 fn key(call: &Call, kind: Kind) -> Key {

@@ -105,7 +105,7 @@ pub(crate) async fn whoami(call: &Call) -> Outcome {
         None if rights.has_role(Role::Monitoring) => json!(["monitoring"]),
         None => json!(["management"]),
     };
-    call.show(json!({ "name": rights.claimed_user().unwrap_or(GUEST), "tags": tags }))
+    call.show(json!({ "name": rights.login_name().unwrap_or(GUEST), "tags": tags }))
 }
 
 pub(crate) async fn cluster_name(call: &Call) -> Outcome {

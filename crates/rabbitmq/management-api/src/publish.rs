@@ -30,7 +30,7 @@ pub(crate) async fn publish(call: &Call) -> Outcome {
     let routing_key = properties::short_text(&body, "routing_key")?.to_owned();
     let mut content = Box::new(content(&body)?);
     let rights = call.session.rights();
-    if let (Some(claimed), Some(user)) = (body["properties"]["user_id"].as_str(), rights.claimed_user())
+    if let (Some(claimed), Some(user)) = (body["properties"]["user_id"].as_str(), rights.login_name())
         && claimed != user
         && !rights.may_impersonate()
     {

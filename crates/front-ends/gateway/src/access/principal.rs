@@ -1,6 +1,6 @@
 //! Identity of a client, and the lifetime of its login.
 
-use highwater_access::{ADMIN, ScramCredential, ScramExchange, TokenUser};
+use highwater_access::{ADMIN, Account, ScramCredential, ScramExchange, TokenUser};
 use highwater_broker::{AccessRecords, Broker};
 use highwater_types::TimestampMs;
 
@@ -40,6 +40,8 @@ pub struct CertificateLogin {
 pub struct PasswordLogin {
     /// Name of the user.
     pub user: String,
+    /// Whether the client has sent another name; see [`Account::stored_name`].
+    pub(super) is_renamed: bool,
     pub(super) credential: Credential,
 }
 
@@ -67,6 +69,14 @@ impl Principal {
         match self {
             Self::Anonymous { claimed } => claimed.as_deref(),
             proven => proven.user(),
+        }
+    }
+
+    /// Returns the name under which the client knows its user. No right may depend on it.
+    pub fn login_name(&self) -> Option<&str> {
+        match self {
+            Self::PasswordUser(login) if login.is_renamed => Some(Account::shown_name(&login.user)),
+            other => other.claimed_user(),
         }
     }
 
@@ -101,7 +111,11 @@ impl Principal {
 impl PasswordLogin {
     /// Returns the login that a SCRAM exchange establishes.
     pub fn of(exchange: &ScramExchange) -> Self {
-        Self { user: exchange.user().to_owned(), credential: Credential::Scram(exchange.credential().clone()) }
+        Self {
+            user: exchange.user().to_owned(),
+            is_renamed: false,
+            credential: Credential::Scram(exchange.credential().clone()),
+        }
     }
 
     fn is_of_user(&self, records: &AccessRecords) -> bool {

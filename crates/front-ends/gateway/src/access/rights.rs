@@ -121,6 +121,11 @@ impl Rights {
         self.0.as_ref()?.principal.claimed_user()
     }
 
+    /// See [`Principal::login_name`].
+    pub fn login_name(&self) -> Option<&str> {
+        self.0.as_ref()?.principal.login_name()
+    }
+
     /// Returns the client's IP address, if its rights can depend on it.
     pub(crate) fn host(&self) -> Option<IpAddr> {
         self.0.as_ref()?.host

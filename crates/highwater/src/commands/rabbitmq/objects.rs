@@ -291,7 +291,8 @@ impl Objects<'_> {
 
     /// Returns the host or the user with this name, or a new one.
     async fn current(&self, name: &str) -> Result<Value, CliError> {
-        let found = self.list(None).await?.into_iter().find(|object| object["name"] == name);
+        let listed_name = Key::new(self.kind, &"/".into(), name).name;
+        let found = self.list(None).await?.into_iter().find(|object| object["name"] == listed_name);
         Ok(found.unwrap_or_else(|| json!({ "name": name, "tags": [] })))
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use highwater_access::{
-    AccountLimits, HashAlgorithm, PasswordChange, PasswordHash, Permissions, TopicPermissions,
+    Account, AccountLimits, HashAlgorithm, PasswordChange, PasswordHash, Permissions, TopicPermissions,
 };
 use highwater_routing::{
     ApplyTo, Binding, Destination, ExchangeProperties, Pattern, Policy, PolicyKind, QueueType, RoutingError,
@@ -97,7 +97,7 @@ fn host_limits(fields: &mut Fields<'_>, name: &str) -> Option<HostLimits> {
 }
 
 fn user(fields: &mut Fields<'_>) -> Object {
-    let name = fields.text("name").to_owned();
+    let name = Account::stored_name(fields.text("name")).to_owned();
     let algorithm = fields.word(
         "hashing_algorithm",
         HashAlgorithm::from_name,
@@ -129,11 +129,13 @@ fn user(fields: &mut Fields<'_>) -> Object {
 }
 
 fn permission(fields: &mut Fields<'_>, kind: Kind) -> Option<Object> {
-    let (host, user) = (fields.host("vhost"), fields.text("user").to_owned());
+    let (host, given_name) = (fields.host("vhost"), fields.text("user"));
+    let user = Account::stored_name(given_name).to_owned();
     let (write, read) = (fields.text("write"), fields.text("read"));
     let object = if kind == Kind::TopicPermission {
         let exchange = fields.text("exchange").to_owned();
-        TopicPermissions::new(&user, &host, write, read).map(|permissions| Object::TopicPermission {
+        let [write, read] = [write, read].map(|pattern| TopicPermissions::renamed(pattern, given_name, &user));
+        TopicPermissions::new(&user, &host, &write, &read).map(|permissions| Object::TopicPermission {
             host,
             user,
             exchange,

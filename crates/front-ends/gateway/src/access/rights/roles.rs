@@ -32,6 +32,7 @@ impl Rights {
     /// Returns whether the client's messages may have any `user_id`. Without logins, the name that it claims counts.
     pub fn may_impersonate(&self) -> bool {
         let Some((limited, user)) = self.0.as_ref().zip(self.claimed_user()) else { return false };
+        let user = if limited.is_anonymous() { Account::stored_name(user) } else { user };
         limited.records().accounts.get(user).is_some_and(|account| account.may_impersonate())
     }
 
