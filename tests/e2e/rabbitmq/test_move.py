@@ -1,6 +1,12 @@
 """`highwater rabbitmq move`, with a second node in RabbitMQ's place. tests/rabbitmq/migration moves from the real one."""
 
 import json
+import socket
+import socketserver
+import struct
+import threading
+import time
+from contextlib import suppress
 from decimal import Decimal
 
 import pika
@@ -131,6 +137,50 @@ def test_a_stream_is_copied_once_and_never_again_by_accident(broker, channel, ol
     next(tmp_path.glob("state/*.offset")).unlink()
     assert "--state" in broker.attempt(move).stderr
     assert (length(old, "log"), length(channel, "log")) == (603, 603)
+
+
+class SlowStreamWithStoredOffset(socketserver.BaseRequestHandler):
+    """Relays a connection. It counts one message more than there are, and lets answers overtake the first deliveries."""
+
+    DECLARE_OK, DELIVER = struct.pack(">HH", 50, 11), struct.pack(">HH", 60, 60)
+    DELAY_SECONDS = 2
+
+    def handle(self):
+        with suppress(OSError), socket.create_connection(self.server.source) as source:
+            threading.Thread(target=self.pass_replies, args=[source], daemon=True).start()
+            while data := self.request.recv(65536):
+                source.sendall(data)
+            source.shutdown(socket.SHUT_RDWR)
+
+    def pass_replies(self, source):
+        held = b""
+        with suppress(OSError), source.makefile("rb") as frames:
+            while len(head := frames.read(7)) == 7:
+                rest = bytearray(frames.read(int.from_bytes(head[3:]) + 1))
+                if head[0] != 1 or rest.startswith(self.DELIVER):
+                    held += head + rest
+                    self.server.due = self.server.due or time.monotonic() + self.DELAY_SECONDS
+                else:
+                    if rest.startswith(self.DECLARE_OK):
+                        rest[-9:-5] = struct.pack(">I", int.from_bytes(rest[-9:-5]) + 1)
+                    self.request.sendall(head + rest)
+                if held and time.monotonic() >= self.server.due:
+                    self.request.sendall(held)
+                    held = b""
+
+
+def test_a_stream_that_ends_with_a_stored_offset_is_copied_to_its_last_message(broker, source, channel, old, move):
+    for side in [old, channel]:
+        side.queue_declare("log", durable=True, arguments={"x-queue-type": "stream"})
+    fill(old, "log", range(100))
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), SlowStreamWithStoredOffset) as relay:
+        relay.source, relay.due, relay.daemon_threads = ("127.0.0.1", source.ports["amqp"][0]), None, True
+        threading.Thread(target=relay.serve_forever, daemon=True).start()
+        try:
+            [copied] = broker.json(move.replace(source.address("amqp"), f"127.0.0.1:{relay.server_address[1]}"))["queues"]
+        finally:
+            relay.shutdown()
+    assert (copied["moved"], copied["left"], length(channel, "log")) == (100, 0, 100)
 
 
 def test_queues_that_cannot_move_are_named_and_keep_their_messages(broker, channel, old, move, api):

@@ -23,6 +23,9 @@ use crate::{MoveError, Mover, QueueName};
 const REQUEST_BYTES: usize = 1 << 20;
 /// Far longer than a chunk takes to arrive. A stream that still delivers after this time has publishers.
 const LAST_CHUNK_TIME: Duration = Duration::from_secs(10);
+/// RabbitMQ counts a consumer's stored offset as a message of the stream, but never delivers it. Only silence tells such
+/// an entry from a late message. Each empty batch takes a second and an answer, so a paused broker does not use these up.
+const EMPTY_BATCHES_MAX: u32 = 10;
 
 pub(crate) struct Transfer<'a> {
     mover: &'a Mover,
@@ -199,15 +202,22 @@ impl Transfer<'_> {
         let length = connection.count(&self.name.queue).await?.message_count;
         let mut reader =
             Reader::consuming(&mut connection, &self.name.queue, Some(Value::LongString(b"last"))).await?;
-        let (mut end, began) = (0, Instant::now());
-        while began.elapsed() < LAST_CHUNK_TIME
-            && let Some(last) = reader.batch(u64::MAX).await?.last()
-        {
-            end = offset_after(last);
-            reader.acknowledge(last.tag).await;
+        let (mut end, mut empty_batches, began) = (0_i64, 0, Instant::now());
+        while empty_batches < EMPTY_BATCHES_MAX {
+            let batch = reader.batch(u64::MAX).await?;
+            match batch.last() {
+                Some(last) => {
+                    (end, empty_batches) = (offset_after(last), 0);
+                    reader.acknowledge(last.tag).await;
+                }
+                None => empty_batches += 1,
+            }
+            if end >= i64::from(length) && (batch.is_empty() || began.elapsed() >= LAST_CHUNK_TIME) {
+                break;
+            }
         }
         connection.close().await?;
-        if end < length.into() { Err(MoveError::Stalled) } else { Ok(end) }
+        Ok(end)
     }
 
     /// Returns how many of the first messages are durable: at least one. Waits while Highwater is down or the queue is full.
