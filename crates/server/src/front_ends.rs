@@ -141,6 +141,7 @@ impl FrontEnds {
         listeners: Vec<(&'static str, SocketAddr)>,
         tls: Option<NodeTls>,
         readiness: Readiness,
+        amqp_slots: Option<Slots>,
     ) -> Arc<ManagementApi> {
         Arc::new(ManagementApi {
             management: self.management.clone(),
@@ -149,6 +150,9 @@ impl FrontEnds {
             clock: Arc::clone(self.broker.clock()),
             listeners,
             certificate_expiry: Box::new(move || tls.as_ref().map(NodeTls::expires_at)),
+            is_at_connection_limit: Box::new(move || {
+                amqp_slots.as_ref().is_some_and(|slots| slots.taken() >= slots.max())
+            }),
             is_ready: Box::new(move || readiness.is_ready()),
         })
     }

@@ -8,9 +8,10 @@ import pika
 import pytest
 from harness import Cluster, free_ports, wait_for
 
-from rabbitmq.brokers import PASSWORD, Management, drain, management, next_message, path
+from rabbitmq.brokers import PASSWORD, Management, confirming, drain, management, next_message, path
 
 NOT_FOUND = {"error": "Object Not Found", "reason": "Not Found"}
+LEADERS = "/health/checks/quorum-queues-without-elected-leaders"
 ALL = {"configure": ".*", "write": ".*", "read": ".*"}
 MESSAGE = {"routing_key": "jobs", "payload": "hello", "payload_encoding": "string", "properties": {}}
 TAKE = {"count": 10, "ackmode": "ack_requeue_false", "encoding": "auto"}
@@ -228,6 +229,8 @@ def test_an_unreachable_queue_never_looks_empty(trio):
         assert "stranded" in names(api.get("/queues", columns="name,durable"))
         assert [node["running"] for node in api.get("/nodes")] == [node != killed for node in trio.nodes]
         assert "replicated" in names(api.send("GET", "/health/checks/node-is-quorum-critical").json()["queues"])
+        assert names(api.send("GET", f"{LEADERS}/vhost/%2F/pattern/^strand").json()["queues"]) == ["stranded"]
+        assert api.get(f"/nodes/highwater@node-{killed}/memory") == {"memory": None}
     finally:
         trio.start_node(killed)
         trio.wait_until_healthy()
@@ -288,6 +291,28 @@ def test_the_second_port_passes_the_health_checks(tmp_path):
             assert api.get(f"/health/checks/{check}")["status"] == "ok"
         for check in ("port-listener/1", "protocol-listener/mqtt"):
             assert status(api, "GET", f"/health/checks/{check}") == 503
+
+
+def test_telegraf_and_nagios_get_their_figures_and_their_realm(api, guarded):
+    [node] = api.get("/nodes")
+    assert api.get(f"/nodes/{node['name']}/memory")["memory"]["total"]["rss"] >= 0
+    assert all(node[f"{kind}_used"] / node[f"{kind}_total"] < 1 for kind in ["proc", "fd", "sockets"])
+    assert api.get("/exchanges/%2F/amq.direct", msg_rates_age=60)["message_stats"]["publish_in_details"]["avg_rate"] >= 0
+    challenge = management(guarded, "nagios").send("GET", "/overview", auth=None)
+    assert challenge.headers["WWW-Authenticate"] == 'Basic realm="RabbitMQ Management"'
+
+
+def test_a_node_passes_the_health_checks_until_it_reaches_its_connection_limit(tmp_path, connect):
+    with Cluster(tmp_path, 1, {"http.api": "true", "limits.connections": 16}) as node:
+        api, of_limit = management(node), ["below-node-connection-limit", "ready-to-serve-clients"]
+        fill(confirming(connect(node)), jobs=1)
+        for check in [*of_limit, "metadata-store/initialized/with-data", "reached-target-cluster-size"]:
+            assert api.get(f"/health/checks/{check}") == {"status": "ok"}
+        for scope in ["all-vhosts/", "all-vhosts/pattern/j.*", "vhost/%2F/", "vhost/%2F/pattern/j.*"]:
+            assert api.get(f"{LEADERS}/{scope}") == {"status": "ok"}
+        for _ in range(15):
+            connect(node)
+        assert [status(api, "GET", f"/health/checks/{check}") for check in of_limit] == [503, 503]
 
 
 def test_a_declaration_with_huge_arguments_keeps_those_with_an_effect(broker, host, channel):

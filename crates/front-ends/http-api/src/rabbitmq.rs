@@ -10,8 +10,8 @@ use highwater_gateway::compute::Effort;
 use highwater_gateway::forward::Origin;
 use highwater_listener::connection::ConnectionInfo;
 use highwater_types::text_file::bytes_as_utf8;
-use http::header::CONTENT_TYPE;
-use http::{Request, StatusCode};
+use http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
+use http::{HeaderValue, Request, StatusCode};
 use serde_json::json;
 use tonic::body::Body;
 
@@ -65,5 +65,10 @@ pub(crate) fn refusal(failure: Failure) -> Response {
         status => status.canonical_reason().unwrap_or_default().to_lowercase().replace(' ', "_"),
     };
     let json = json!({ "error": error, "reason": failure.detail.message }).to_string();
-    failure.into_response_with(json)
+    let mut response = failure.into_response_with(json);
+    // Some tools send their password only after a challenge with this realm.
+    if let Some(challenge) = response.headers_mut().get_mut(WWW_AUTHENTICATE) {
+        *challenge = HeaderValue::from_static("Basic realm=\"RabbitMQ Management\"");
+    }
+    response
 }

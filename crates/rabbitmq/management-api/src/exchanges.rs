@@ -69,6 +69,11 @@ fn describe((host, exchange): &Hosted, activity: Option<&ExchangeActivity>) -> O
     if let Some(activity) = activity {
         json["message_stats"] =
             message_stats(&["publish_in", "publish_out"], &[activity.received, activity.routed], false)?;
+        // Nagios reads only the average, and takes a missing one for 0. There is no history to compute it from.
+        for name in ["publish_in_details", "publish_out_details"] {
+            let details = &mut json["message_stats"][name];
+            details["avg_rate"] = details["rate"].clone();
+        }
     }
     Ok(json)
 }

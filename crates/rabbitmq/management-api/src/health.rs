@@ -1,15 +1,19 @@
 //! Health checks. Each responds with 200, or with 503 and a reason.
 
 use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
 
+use highwater_routing::Queue;
 use highwater_types::NodeId;
 use http::StatusCode;
 use serde_json::{Value, json};
 
 use crate::call::{Call, integer};
+use crate::listing::matching;
 use crate::nodes::{self, node_name};
 use crate::queues;
 use crate::reply::{Outcome, Reply};
+use crate::totals::measure;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
@@ -25,6 +29,18 @@ pub(crate) async fn in_service(call: &Call) -> Outcome {
     }
     call.hosts().await?;
     passed(json!({}))
+}
+
+pub(crate) async fn ready_for_clients(call: &Call) -> Outcome {
+    in_service(call).await?;
+    connection_limit(call).await
+}
+
+pub(crate) async fn connection_limit(call: &Call) -> Outcome {
+    match (call.api.is_at_connection_limit)() {
+        true => failed("the node has as many AMQP connections as limits.connections allows", json!({})),
+        false => passed(json!({})),
+    }
 }
 
 pub(crate) async fn node(call: &Call) -> Outcome {
@@ -63,16 +79,26 @@ pub(crate) async fn quorum(call: &Call) -> Outcome {
     }
     let endangered: HashSet<_> = check.partitions.iter().map(|partition| partition.id).collect();
     let queues = queues::visible(call, &call.hosts().await?);
-    let queues = queues.iter().filter(|queue| endangered.contains(&queue.partition())).map(|queue| {
-        json!({
-            "name": *queue.name,
-            "virtual_host": queue.host.as_str(),
-            "readable_name": format!("queue '{}' in vhost '{}'", queue.name, queue.host),
-            "type": queue.properties.options.queue_type.as_str(),
-        })
-    });
+    let queues =
+        queues.iter().filter(|queue| endangered.contains(&queue.partition())).map(|queue| identify(queue));
     let reason = "without this node, queues, topics or the metadata would lose their majority";
     failed(reason, json!({ "queues": queues.collect::<Value>() }))
+}
+
+/// Covers queues of all types, because each one has an elected leader here.
+pub(crate) async fn leaders(call: &Call) -> Outcome {
+    let all = queues::visible(call, &call.hosts().await?);
+    let names: Vec<&str> = all.iter().map(|queue| &*queue.name).collect();
+    let chosen = matching(&names, call.variable("pattern").unwrap_or_default()).await?;
+    let chosen: Vec<_> = chosen.into_iter().map(|index| Arc::clone(&all[index])).collect();
+    let mut measured = measure(call, chosen).await;
+    // A leader that was elected during the count is not named, but has told the length.
+    measured.retain(|(_, activity)| activity.leader.is_none() && activity.length.is_err());
+    let queues: Vec<_> = measured.iter().map(|(queue, _)| identify(queue)).collect();
+    match queues.is_empty() {
+        true => passed(json!({})),
+        false => failed("some queues have no elected leader", json!({ "queues": queues })),
+    }
 }
 
 pub(crate) async fn port(call: &Call) -> Outcome {
@@ -115,6 +141,15 @@ pub(crate) async fn certificate(call: &Call) -> Outcome {
         }
         _ => passed(json!({})),
     }
+}
+
+fn identify(queue: &Queue) -> Value {
+    json!({
+        "name": *queue.name,
+        "virtual_host": queue.host.as_str(),
+        "readable_name": format!("queue '{}' in vhost '{}'", queue.name, queue.host),
+        "type": queue.properties.options.queue_type.as_str(),
+    })
 }
 
 fn passed(mut details: Value) -> Outcome {

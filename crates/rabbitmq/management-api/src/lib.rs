@@ -59,6 +59,8 @@ pub struct ManagementApi {
     pub listeners: Vec<(&'static str, SocketAddr)>,
     /// Returns `None` if the node has no certificate.
     pub certificate_expiry: Box<dyn Fn() -> Option<TimestampMs> + Send + Sync>,
+    /// Returns whether the AMQP port has no room for another client.
+    pub is_at_connection_limit: Box<dyn Fn() -> bool + Send + Sync>,
     /// Agrees with `/readyz`.
     pub is_ready: Box<dyn Fn() -> bool + Send + Sync>,
 }

@@ -86,7 +86,8 @@ pub(crate) async fn respond(query: &Query, items: Vec<Value>) -> Outcome {
     listing.print(listing.chosen.len(), &|index| Ok(items[listing.chosen[index]].clone())).await
 }
 
-async fn matching(names: &[&str], filter: &str) -> Outcome<Vec<usize>> {
+/// Returns the indexes of the names that match a regular expression, in any case.
+pub(crate) async fn matching(names: &[&str], filter: &str) -> Outcome<Vec<usize>> {
     let pattern = Pattern::new(&format!("(?i){filter}")).map_err(Reply::bad_request)?;
     let mut found = Vec::new();
     for (index, name) in names.iter().enumerate() {

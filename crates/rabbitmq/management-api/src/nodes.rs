@@ -26,10 +26,14 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
     listing::respond(&call.query, nodes).await
 }
 
-/// The parts of RabbitMQ's memory are those of Erlang. This is its response when it cannot measure them.
-pub(crate) async fn memory(call: &Call) -> Outcome {
-    find(call).await?;
-    call.show(json!({ "memory": "not_available" }))
+/// Has only the total, because RabbitMQ's parts are those of Erlang. For a node that does not answer, RabbitMQ has a
+/// string. Telegraf cannot decode that, and would not report that the node is down.
+pub(crate) async fn memory(call: &Call, is_relative: bool) -> Outcome {
+    let memory = find(call).await?.1.map(|NodeFigures { memory_bytes: bytes, .. }| match is_relative {
+        true => json!({ "total": 100 }),
+        false => json!({ "strategy": "rss", "total": { "rss": bytes, "allocated": bytes, "erlang": bytes } }),
+    });
+    call.show(json!({ "memory": memory }))
 }
 
 pub(crate) async fn find(call: &Call) -> Outcome<(NodeId, Option<NodeFigures>)> {
@@ -58,13 +62,15 @@ fn node_json(call: &Call, (node, figures): (NodeId, Option<NodeFigures>)) -> Val
         "fd_used": figures.files,
         "fd_total": figures.files_max,
         "sockets_used": figures.connections,
+        "sockets_total": figures.files_max,
         "rabbitmq_version": RABBITMQ_VERSION,
         "rates_mode": "basic",
         "enabled_plugins": PLUGINS,
         // Nodes that have diverged from this one, which Raft rules out.
         "partitions": [],
-        // rabbitmqadmin requires these numbers of Erlang processes.
-        "proc_total": 0,
+        // rabbitmqadmin requires these numbers of Erlang processes, and Nagios divides by the total.
+        "proc_used": 0,
+        "proc_total": 1,
         "run_queue": 0,
     })
 }

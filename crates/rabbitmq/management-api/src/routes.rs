@@ -48,12 +48,24 @@ static ROUTES: &[Route] = routes! {
     "GET" "deprecated-features deprecated-features/used" Management => objects::list_nothing();
     "GET" "shovels/:vhost? federation-links/:vhost?" Monitoring => objects::list_nothing();
     "GET" "nodes/:name?" Monitoring => nodes::describe();
-    "GET" "nodes/:name/memory" Monitoring => nodes::memory();
+    "GET" "nodes/:name/memory" Monitoring => nodes::memory(false);
+    "GET" "nodes/:name/memory/relative" Monitoring => nodes::memory(true);
     "GET" "aliveness-test/:vhost health/checks/virtual-hosts" Management => health::in_service();
     "GET" "healthchecks/node/:name?" Management => health::node();
-    "GET" "health/checks/is-in-service health/checks/ready-to-serve-clients"
+    "GET" "health/checks/is-in-service health/checks/reached-target-cluster-size"
         Management => health::in_service();
     "GET" "health/checks/metadata-store/initialized" Management => health::in_service();
+    "GET" "health/checks/metadata-store/initialized/with-data" Management => health::in_service();
+    "GET" "health/checks/ready-to-serve-clients" Management => health::ready_for_clients();
+    "GET" "health/checks/below-node-connection-limit" Management => health::connection_limit();
+    "GET" "health/checks/quorum-queues-without-elected-leaders/all-vhosts"
+        Management => health::leaders();
+    "GET" "health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/:pattern"
+        Management => health::leaders();
+    "GET" "health/checks/quorum-queues-without-elected-leaders/vhost/:vhost"
+        Management => health::leaders();
+    "GET" "health/checks/quorum-queues-without-elected-leaders/vhost/:vhost/pattern/:pattern"
+        Management => health::leaders();
     "GET" "health/checks/alarms" Management => health::alarms(None);
     "GET" "health/checks/local-alarms" Management => health::local_alarms();
     "GET" "health/checks/node-is-quorum-critical" Management => health::quorum();

@@ -86,9 +86,9 @@ impl Node {
             own_thread: environment.own_thread,
         };
         let started = node.start_broker(start, &mut incoming, &contacts).await?;
+        let amqp = environment.amqp.map(|listener| node.ports.accept("amqp", listener));
         let (front_ends, grpc) = node.start_front_ends(&started.broker, &contacts, &http_port).await?;
 
-        let amqp = environment.amqp.map(|listener| node.ports.accept("amqp", listener));
         if let Some(tls) = &node.tls {
             report_tls(&started.broker, tls.clone());
         }
@@ -253,7 +253,12 @@ impl StartingNode {
         let console_url = console_url(&self.config, self.addresses.http);
         let grpc = front_ends.grpc(Arc::clone(&contacts.bootstrap), console_url).await?;
         let listeners = self.addresses.by_protocol(&self.config);
-        let management = front_ends.management_api(listeners, self.tls.clone(), self.readiness.clone());
+        let management = front_ends.management_api(
+            listeners,
+            self.tls.clone(),
+            self.readiness.clone(),
+            self.ports.slots_of("amqp"),
+        );
         http_port.set_api(front_ends.http_api(&self.config, &grpc, management));
         front_ends.engine.start_upkeep();
         Ok((front_ends, grpc))

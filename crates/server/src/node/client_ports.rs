@@ -25,6 +25,11 @@ impl ClientPorts {
         Self { slots: Vec::new(), open: OpenConnections::default(), connections_max, login, cut }
     }
 
+    /// Returns `None` until [`Self::accept`] has got a listener for the protocol.
+    pub(super) fn slots_of(&self, protocol: &str) -> Option<Slots> {
+        self.slots.iter().find(|(name, _)| *name == protocol).map(|(_, slots)| slots.clone())
+    }
+
     pub(super) fn accept(&mut self, protocol: &'static str, listener: Listener) -> Incoming {
         let number = self.slots.iter().position(|(name, _)| *name == protocol).unwrap_or_else(|| {
             self.slots.push((protocol, Slots::new(self.connections_max)));
