@@ -137,6 +137,19 @@ pub enum AccountError {
 }
 
 impl AccountChange {
+    /// See [`highwater_routing::Pattern::is_translated`].
+    pub fn has_translated_pattern(&self) -> bool {
+        match &self.edit {
+            AccountEdit::SetPermissions {
+                permissions: Some(Permissions { configure, write, read }), ..
+            } => configure.is_translated() || write.is_translated() || read.is_translated(),
+            AccountEdit::SetTopicPermissions { permissions: Some(permissions), .. } => {
+                permissions.has_translated_pattern()
+            }
+            _ => false,
+        }
+    }
+
     /// Returns the account after the change. `None` stands for one that does not exist.
     ///
     /// # Errors

@@ -92,6 +92,10 @@ impl TopicPermissions {
         &self.read.given
     }
 
+    pub(crate) fn has_translated_pattern(&self) -> bool {
+        self.write.expanded.is_translated() || self.read.expanded.is_translated()
+    }
+
     /// Returns whether a right covers a routing key.
     pub fn allows(&self, right: HostRight, routing_key: &str) -> bool {
         let template = if right == HostRight::Read { &self.read } else { &self.write };

@@ -3,6 +3,8 @@
 //! Most are little more than a name, such as `^orders\.` or `^Sales.Billing$`, and an installation can have one for each
 //! queue. These are compared directly, because a compiled expression takes kilobytes.
 
+mod pcre;
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -36,6 +38,7 @@ enum Matcher {
         at_end: bool,
     },
     Compiled(Box<Regex>),
+    Translated(Box<Regex>),
 }
 
 impl Pattern {
@@ -61,7 +64,14 @@ impl Pattern {
         let prefix = characters[..required].iter().map(|character| character.unwrap_or(ANY)).collect();
         let matcher = match is_plain {
             true => Matcher::Plain { characters, at_start, at_end: rest == "$" },
-            false => Matcher::Compiled(Box::new(compile(text)?)),
+            // Stored patterns must keep their meaning, so only those are translated that do not compile otherwise.
+            false => match compile(text) {
+                Ok(regex) => Matcher::Compiled(Box::new(regex)),
+                Err(error) => {
+                    let regex = pcre::translate(text).and_then(|translated| compile(&translated).ok());
+                    Matcher::Translated(Box::new(regex.ok_or(error)?))
+                }
+            },
         };
         Ok(Self(Arc::new(Parsed { text: text.to_owned(), prefix, matcher })))
     }
@@ -83,10 +93,16 @@ impl Pattern {
         &self.0.text
     }
 
+    /// Returns whether the expression compiles only after a translation from PCRE. Nodes of version 0.4.0 cannot decode
+    /// metadata that contains such a pattern.
+    pub fn is_translated(&self) -> bool {
+        matches!(self.0.matcher, Matcher::Translated(_))
+    }
+
     /// Returns whether a name matches, or `None` if finding out takes too many steps. All nodes get the same result.
     pub fn matches(&self, name: &str) -> Option<bool> {
         let (characters, at_start, at_end) = match &self.0.matcher {
-            Matcher::Compiled(regex) => return regex.is_match(name).ok(),
+            Matcher::Compiled(regex) | Matcher::Translated(regex) => return regex.is_match(name).ok(),
             Matcher::Plain { characters, at_start, at_end } => (characters, *at_start, *at_end),
         };
         let matches_from = |rest: &str| {
@@ -146,6 +162,33 @@ fn compile(text: &str) -> Result<Regex, RoutingError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn expressions_that_only_pcre_accepts_match_as_they_do_there() {
+        for (text, matching, other) in [
+            (r"^[\w-.]+$", "a-b.c_1", "a/b"),
+            (r"^[\w\-]{1,255}$", "a-b", "a.b"),
+            (r"^\w{1,255}\.\d{1,255}$", "a.1", "a.b"),
+            (r"^[.-\d]+$", "1-.", "/"),
+            (r"^(?!amq\.)[^\s-_a-c]+$", "d.e", "b"),
+            (r"^[]\d-[:upper:]&&-]+$", "]1-A&", "a"),
+            (r"^[\p{L}-.]+$", "a-.", "1"),
+            (r"^[a[]\\w$", r"[\w", "ab"),
+            (r"^\Qa.[\E\d", "a.[1", "ab[1"),
+        ] {
+            let pattern = Pattern::new(text).expect(text);
+            assert!(pattern.is_translated(), "{text}");
+            assert_eq!(
+                [matching, other].map(|name| pattern.matches(name)),
+                [Some(true), Some(false)],
+                "{text}"
+            );
+        }
+        for text in [r"[\w-.", r"[\w-.]\", "[z-a]", "[]", "("] {
+            assert!(Pattern::new(text).is_err(), "{text}");
+        }
+        assert_eq!(Pattern::new(r"^\w+$").expect("it compiles").matches("ä"), Some(true), "as in 0.4.0");
+    }
 
     proptest::proptest! {
         #[test]
