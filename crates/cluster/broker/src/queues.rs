@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_controller::MetadataImage;
+use highwater_controller::{FeatureLevel, MetadataImage};
 use highwater_routing::{
     ConnectionId, Destination, HostName, Queue, QueueOptions, RoutingChange, RoutingError, VirtualHosts,
 };
@@ -204,6 +204,11 @@ impl Queues {
     pub fn queue_of_topic(&self, topic: TopicId) -> Option<QueueOnTopic> {
         let image = self.cluster.image();
         with_topic(&image, image.hosts().queue_of_topic(topic)?)
+    }
+
+    /// Returns whether all coordinators keep stranded dead letters, and apply delivery limits when messages return.
+    pub fn can_strand(&self) -> bool {
+        self.cluster.image().has_level(FeatureLevel::RABBITMQ_PARITY)
     }
 
     /// Returns whether compaction removes records from the topic that stores a queue's messages.

@@ -35,7 +35,10 @@ impl GroupRecord {
             GroupChange::Ledger { change: LedgerChange::Returned(records), .. } => 16 * records.len(),
             GroupChange::Ledger { change: LedgerChange::Leased(leases), .. } => USUAL * leases.len(),
             GroupChange::Ledger { change: LedgerChange::Assigned { records, .. }, .. } => 16 * records.len(),
-            GroupChange::Ledger { change: LedgerChange::Unleased(offsets), .. } => 8 * offsets.len(),
+            GroupChange::Ledger {
+                change: LedgerChange::Unleased(offsets) | LedgerChange::Stranded(offsets, _),
+                ..
+            } => 8 * offsets.len(),
             _ => 0,
         };
         USUAL + opaque

@@ -33,6 +33,7 @@ mod lease;
 mod ledger;
 mod offset_ranges;
 mod ranking;
+mod stranded;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -45,6 +46,7 @@ pub use key_order::{CrowdingKey, KeyHash};
 pub use lease::{Lease, LeaseAction, LeaseGrant, LeaseId, LeaseUpdate};
 pub use ledger::{Assignment, EpochStart, Ledger, LedgerChange, RecordCopy, Returned, ShareGroup};
 pub use offset_ranges::OffsetRanges;
+pub use stranded::{Death, Stranded, stranded_member};
 
 use crate::ids::{GroupName, MemberId};
 
@@ -176,6 +178,8 @@ pub enum Outcome {
         /// Minimum time until the next delivery.
         delay: Duration,
     },
+    /// The record's dead letter has no route yet; see [`Stranded`]. All nodes must support this.
+    Stranded(Death),
 }
 
 /// Request to report the outcomes of records. Safe to retry.
@@ -207,6 +211,10 @@ pub struct QueueRules {
     pub has_priorities: bool,
     /// Whether only the oldest unfinished record of each key is delivered. Excludes priorities.
     pub is_ordered: bool,
+    /// Maximum number of returns. One more strands a record, or finishes it if the queue has no dead letters.
+    pub returns_max: Option<u32>,
+    /// Whether the ledger notes the first consumer; see [`ShareBacklog::was_consumed`].
+    pub logs_first_consumer: bool,
 }
 
 /// Request of a queue's upkeep to withdraw records: expired ones, and the oldest ones above a limit.
@@ -300,8 +308,10 @@ pub fn key_reader_member() -> MemberId {
 pub struct ShareBacklog {
     /// Number of unfinished records that no consumer holds.
     pub waiting: u64,
-    /// Number of records that consumers hold.
+    /// Number of records that consumers hold, or that are stranded.
     pub held: u64,
+    /// Number of the latter.
+    pub stranded: u64,
     /// Upper bound of the confirmed messages that wait for an open transaction to end. 0 if there are none. The
     /// partition's leader knows this, and the coordinator leaves it at 0.
     pub blocked: u64,
@@ -316,6 +326,8 @@ pub struct ShareBacklog {
     pub unused: Option<Duration>,
     /// Whether the current coordinator has seen a consumer without [`ShareJoin::keeps_queue`].
     pub had_consumers: bool,
+    /// Whether any coordinator has seen one. Known only with [`QueueRules::logs_first_consumer`].
+    pub was_consumed: bool,
     /// Whether the coordinator is new, and consumers of its predecessor may still have to join it. `consumers`
     /// and `held` can then be too low.
     pub awaits_consumers: bool,

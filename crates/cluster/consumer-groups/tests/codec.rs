@@ -8,7 +8,7 @@ use highwater_consumer_groups::classic::{
 };
 use highwater_consumer_groups::codec::{decode_records, encode_records};
 use highwater_consumer_groups::share::{
-    Assignment, EpochStart, Lease, LeaseId, LedgerChange, RecordCopy, Returned,
+    Assignment, Death, EpochStart, Lease, LeaseId, LedgerChange, RecordCopy, Returned,
 };
 use highwater_consumer_groups::{
     Assignor, CommitRequest, Committer, Epoch, GroupChange, GroupName, GroupRecord, GroupTimeouts,
@@ -241,6 +241,18 @@ fn ordered_queue() -> (GroupsState, Vec<GroupRecord>) {
     group_with_ledger("o", changes)
 }
 
+/// A queue that has had a consumer, and whose dead letters have no route.
+fn queue_with_stranded() -> (GroupsState, Vec<GroupRecord>) {
+    let changes = [
+        LedgerChange::Started(Offset(5)),
+        LedgerChange::Consumed,
+        LedgerChange::Stranded(vec![Offset(5), Offset(9)], Death::Expired),
+        LedgerChange::Stranded(vec![Offset(7)], Death::Rejected),
+        LedgerChange::Finished(vec![Offset(5)..Offset(6)]),
+    ];
+    group_with_ledger("d", changes)
+}
+
 fn group_with_ledger(
     name: &str,
     changes: impl IntoIterator<Item = LedgerChange>,
@@ -316,6 +328,7 @@ fn all_groups() -> (GroupsState, Vec<GroupRecord>) {
         share_group_with_copies(),
         share_group_with_leases(),
         ordered_queue(),
+        queue_with_stranded(),
         group_with_session_timeout(),
     ];
     for (_, others) in others {
@@ -361,6 +374,7 @@ fn the_golden_files_of_each_version_are_read_and_written_unchanged() {
         share_group_with_copies(),
         share_group_with_leases(),
         ordered_queue(),
+        queue_with_stranded(),
     ];
     for (version, (state, records)) in (1..).zip(versions) {
         let encoded = encode_records(&records);

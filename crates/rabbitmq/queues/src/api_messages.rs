@@ -194,8 +194,10 @@ fn without<'a>(headers: &'a Table, names: &'a [&str]) -> impl Iterator<Item = (&
 
 #[cfg(test)]
 mod tests {
+    use highwater_consumer_groups::share::Death;
+
     use super::*;
-    use crate::death_header::{Death, add_death};
+    use crate::death_header::add_death;
 
     #[test]
     fn properties_of_a_message_reach_clients_of_both_protocols() {

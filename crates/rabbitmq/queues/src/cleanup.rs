@@ -29,8 +29,8 @@ const LOOK_AFTER_MAX: Duration = Duration::from_secs(5 * 60);
 /// connection broke can declare and consume the queue again in this time. If a client cancels the last consumer, its channel
 /// deletes the queue at once.
 const AUTO_DELETE_AFTER: Duration = Duration::from_secs(5);
-/// Time after which a transient auto-delete queue without consumers is deleted, even if it seems never to have had any.
-/// A new coordinator does not know whether it had.
+/// Time after which a transient auto-delete queue is deleted if its consumers have not come to a new coordinator. They may
+/// only have lost their node, and take long to reconnect.
 const ABANDONED_AFTER: Duration = Duration::from_secs(60 * 60);
 
 /// A queue whose partition this node leads.
@@ -116,7 +116,8 @@ async fn look(
     // An auto-delete queue is deleted when its last consumer leaves, so it must have had at least one.
     let has_lost_consumers = properties.is_auto_delete && backlog.has_lost_consumers();
     let expires = properties.options.expires_ms.map(Duration::from_millis);
-    let may_be_abandoned = properties.is_auto_delete && !properties.is_durable && backlog.consumers == 0;
+    let may_be_abandoned =
+        properties.is_auto_delete && !properties.is_durable && backlog.was_consumed && backlog.consumers == 0;
     let auto_deleted = match (has_lost_consumers, may_be_abandoned) {
         (true, _) => Some(AUTO_DELETE_AFTER),
         (false, true) => Some(ABANDONED_AFTER),

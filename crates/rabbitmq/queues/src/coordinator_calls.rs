@@ -225,11 +225,13 @@ impl CoordinatorCalls {
         Ok(ShareBacklog {
             waiting: counted.waiting,
             held: counted.held,
+            stranded: counted.stranded,
             blocked: 0,
             consumers: counted.consumers as usize,
             floor: counted.floor.map(Offset),
             unused: counted.unused_ms.map(Duration::from_millis),
             had_consumers: counted.had_consumers,
+            was_consumed: counted.was_consumed,
             awaits_consumers: counted.awaits_consumers,
         })
     }

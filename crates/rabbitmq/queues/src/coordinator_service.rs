@@ -86,10 +86,12 @@ impl ShareGroupService for ShareGroups {
         Ok(Response::new(v1::CountResponse {
             waiting: counted.waiting,
             held: counted.held,
+            stranded: counted.stranded,
             consumers: u32::try_from(counted.consumers).unwrap_or(u32::MAX),
             floor: counted.floor.map(|floor| floor.0),
             unused_ms: counted.unused.map(|unused| u64::try_from(unused.as_millis()).unwrap_or(u64::MAX)),
             had_consumers: counted.had_consumers,
+            was_consumed: counted.was_consumed,
             awaits_consumers: counted.awaits_consumers,
         }))
     }

@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::{Broker, BrokerError};
-use highwater_consumer_groups::share::Outcome;
+use highwater_consumer_groups::share::{Death, Outcome};
 use highwater_gateway::access::Rights;
 use highwater_routing::{Queue, RoutingError};
 use prost::Message as _;
 
 use crate::carbon_copies::visible_copy_keys;
 use crate::copies::{MessageCopy, copies};
-use crate::death_header::{Death, add_death, is_cycle};
+use crate::death_header::{add_death, is_cycle};
 use crate::message::{PublishedMessage, header, write_sender, write_unattended_deaths};
 use crate::ordered::keep_key;
 use crate::publishing::{Outgoing, Publishing};
@@ -84,9 +84,8 @@ impl Drop for Original {
 }
 
 /// Returns the dead letters for a message: the copies that the dead-letter exchange routes, with the reason for the
-/// message's removal in their headers. There are none if the exchange does not exist: the message is then dropped, as in
-/// RabbitMQ. Returns `None` if they would reach only queues that are closed to the message's sender, or a read-only
-/// stream.
+/// message's removal in their headers. There are none if the exchange does not exist, or has no route. Returns `None` if
+/// they would reach only queues that are closed to the message's sender, or a read-only stream.
 fn dead_letters(
     broker: &Broker,
     queue: &Queue,
@@ -156,9 +155,10 @@ impl DeadLetters {
         held: Option<Held>,
         death: Death,
     ) -> Result<(), BrokerError> {
-        self.publish(queue, message, held, death, None).await
+        self.publish(queue, message, held, death, None).await.map(drop)
     }
 
+    /// Like [`DeadLetters::add`]. Returns whether the message is stranded. Without `held`, the caller must report that.
     pub(crate) fn publish<'a>(
         &'a mut self,
         queue: &'a Queue,
@@ -166,16 +166,25 @@ impl DeadLetters {
         held: Option<Held>,
         death: Death,
         confirmation: Option<Confirmation>,
-    ) -> BoxFuture<'a, Result<(), BrokerError>> {
+    ) -> BoxFuture<'a, Result<bool, BrokerError>> {
         Box::pin(async move {
             let letters = match &queue.properties.options.dead_letter_exchange {
                 Some(exchange) => dead_letters(&self.broker, queue, exchange, message, death),
                 None => Some(Vec::new()),
             };
-            let Some(mut letters) = letters else {
+            let must_stay = queue.properties.options.dead_letter_exchange.is_some()
+                && letters.as_ref().is_none_or(Vec::is_empty)
+                && queue.keeps_unrouted_dead_letters();
+            if must_stay && self.broker.queues().can_strand() {
+                if let Some(mut held) = held {
+                    held.settle(Outcome::Stranded(death), confirmation);
+                }
+                return Ok(true);
+            }
+            let Some(mut letters) = letters.filter(|_| !must_stay) else {
                 // The message stays in its queue until a rule or a binding lets it through.
                 drop(Original { held, confirmation, missing: AtomicUsize::new(1) });
-                return Ok(());
+                return Ok(false);
             };
             let original = Arc::new(Original { held, confirmation, missing: AtomicUsize::new(letters.len()) });
             // If one queue refuses its copy, the original returns, and the others would get one more each time.
@@ -186,7 +195,7 @@ impl DeadLetters {
                         check_schemas(&self.broker, topic.id, std::slice::from_ref(record)).await
                     {
                         tracing::warn!(queue = %queue.name, %error, "a dead letter stays in its queue");
-                        return Ok(());
+                        return Ok(false);
                     }
                 }
                 doubtful = self.put_doubtful_first(&mut letters);
@@ -209,7 +218,7 @@ impl DeadLetters {
                     }
                 }
             }
-            Ok(())
+            Ok(false)
         })
     }
 

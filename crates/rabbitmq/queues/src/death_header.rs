@@ -2,6 +2,7 @@
 //! reason.
 
 use highwater_amqp_wire::{Array, Fields, Table, Value, name_of_text};
+use highwater_consumer_groups::share::Death;
 use highwater_types::TimestampMs;
 
 use crate::carbon_copies::visible_copy_keys;
@@ -15,30 +16,6 @@ pub(crate) const FIRST_DEATH: [&str; 3] =
 pub(crate) const LAST_DEATH: [&str; 3] = ["x-last-death-exchange", "x-last-death-queue", "x-last-death-reason"];
 /// Field with the time to live that the message had.
 const ORIGINAL_EXPIRATION: &str = "original-expiration";
-
-/// Why a message was removed from its queue.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Death {
-    /// A consumer rejected it.
-    Rejected,
-    /// The message exceeded its time to live.
-    Expired,
-    /// The message exceeded the delivery limit.
-    DeliveryLimit,
-    /// The queue exceeded its maximum length.
-    MaxLength,
-}
-
-impl Death {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Rejected => "rejected",
-            Self::Expired => "expired",
-            Self::DeliveryLimit => "delivery_limit",
-            Self::MaxLength => "maxlen",
-        }
-    }
-}
 
 /// Adds an entry to the header, or increments the count of the existing entry for this queue and reason. The newest
 /// entry comes first.

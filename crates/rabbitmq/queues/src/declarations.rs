@@ -93,7 +93,8 @@ impl QueueSession {
             let properties = properties.with_arguments(arguments, default_type)?;
             self.check_queue_declaration(name, &properties)?;
             let expects_limit = properties.expects_delivery_limit();
-            let (declared, is_new) = self.declare_checked(name, properties).await?;
+            let (declared, is_new) = self.declare_checked(name, properties.clone()).await?;
+            declared.queue.check_strategy(&properties.arguments)?;
             // Below feature level 19, the controller does not set the limit. Without a dead-letter exchange, the limit would
             // drop a confirmed message.
             let options = &declared.queue.properties.options;

@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use highwater_access::Transfer;
 use highwater_broker::BrokerError;
-use highwater_consumer_groups::share::ShareDelivery;
+use highwater_consumer_groups::share::{Death, ShareDelivery};
 use highwater_gateway::quotas::Meter;
 use highwater_gateway::to;
 use highwater_records::Record;
 
 use crate::dead_letters::{DeadLetters, NoCopy, Original};
-use crate::death_header::Death;
 use crate::message::{PublishedMessage, content_bytes, read_stored, set_number};
 use crate::settler::Held;
 use crate::when_to_dead_letter::{Attempt, death_before_delivery};
@@ -73,7 +72,9 @@ impl Deliverer {
             set_number(&mut message.content.properties, STREAM_OFFSET, record.offset.0);
         }
         let attempt = Attempt { returns, has_waited, now: self.queues.broker.clock().now() };
-        if let Some(death) = death_before_delivery(queue, &record, &message.content.properties, attempt) {
+        if let Some(death) =
+            death_before_delivery(&self.queues.broker, queue, &record, &message.content.properties, attempt)
+        {
             return self.dead_letters.add(queue, message, Some(held), death).await.map(|()| None);
         }
         held.count_delivery(is_redelivered, || self.queues.engine.counters_of(queue));

@@ -117,12 +117,12 @@ impl LengthLimit {
         let (backlog, waiting_bytes) = match options.bytes_max {
             Some(_) => {
                 let backlog = sizes.update(engine, queue, None).await?;
-                (backlog, sizes.total_of(backlog.waiting))
+                (backlog, sizes.total_of(backlog.waiting + backlog.stranded))
             }
             None => (engine.count(queue).await?, 0),
         };
-        // Otherwise, the queue would have no limit while a transaction is open.
-        let waiting = backlog.waiting + backlog.blocked;
+        // Otherwise, the queue would have no limit while a transaction is open, or while its dead letters have no route.
+        let waiting = backlog.waiting + backlog.blocked + backlog.stranded;
         let mut left = self.left.lock();
         let free = |max: Option<u64>, used: u64| max.map_or(u64::MAX, |max| max.saturating_sub(used));
         let room = Room {

@@ -1,5 +1,5 @@
 //! The rules of a queue, for consumers that know their messages by offset and report the outcomes themselves: the
-//! members of Kafka's share groups, and workers with leases.
+//! members of Kafka's share groups, workers with leases, and the task for stranded dead letters.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::GroupName;
-use highwater_consumer_groups::share::Outcome;
+use highwater_consumer_groups::share::{Death, Outcome};
 use highwater_proto::v1;
 use highwater_records::Record;
 use highwater_routing::Queue;
@@ -17,7 +17,6 @@ use tokio::time::timeout;
 
 use crate::api_messages::add_error;
 use crate::dead_letters::{DeadLetters, RETRY_AFTER};
-use crate::death_header::Death;
 use crate::message::{read_record, read_stored};
 use crate::traffic::QueueCounters;
 use crate::when_to_dead_letter::{Attempt, death_before_delivery};
@@ -67,20 +66,21 @@ impl RulesByOffset {
     pub(crate) fn death_before_delivery(&self, record: &Record, returns: u32) -> Option<Death> {
         let properties = read_stored(record, &self.queue.name).content.properties;
         let attempt = Attempt { returns, has_waited: false, now: self.engine.0.broker.clock().now() };
-        death_before_delivery(&self.queue, record, &properties, attempt)
+        death_before_delivery(&self.engine.0.broker, &self.queue, record, &properties, attempt)
     }
 
     /// Stores the dead letters of messages, which must be in ascending order. Returns the outcome that the consumer must
-    /// report for each. A message is finished only if its dead letters are durable. Otherwise, it is delivered again.
+    /// report for each. A message is finished only if its dead letters are durable. Otherwise, it is stranded or
+    /// delivered again.
     pub(crate) async fn store_dead_letters(&self, deaths: &[(Offset, Death)]) -> Vec<Outcome> {
         if !self.keeps_dead_letters() {
             return vec![Outcome::Finished; deaths.len()];
         }
         let (results, mut stored) = mpsc::unbounded_channel();
-        if let Ok(Err(error)) = timeout(STORE_TIMEOUT, self.publish(deaths, &results)).await {
+        let mut outcomes = vec![Outcome::Returned { delay: RETRY_AFTER }; deaths.len()];
+        if let Ok(Err(error)) = timeout(STORE_TIMEOUT, self.publish(deaths, &results, &mut outcomes)).await {
             tracing::debug!(queue = %self.queue.name, %error, "dead letters are not stored yet");
         }
-        let mut outcomes = vec![Outcome::Returned { delay: RETRY_AFTER }; deaths.len()];
         while let Ok((index, is_stored)) = stored.try_recv() {
             if is_stored {
                 outcomes[index as usize] = Outcome::Finished;
@@ -89,11 +89,13 @@ impl RulesByOffset {
         outcomes
     }
 
-    /// Sends the index of each message to `results`, and whether its dead letters are durable.
+    /// Sends the index of each message to `results`, and whether its dead letters are durable. Stranded messages get
+    /// their outcome directly.
     async fn publish(
         &self,
         deaths: &[(Offset, Death)],
         results: &mpsc::UnboundedSender<(u64, bool)>,
+        outcomes: &mut [Outcome],
     ) -> Result<(), BrokerError> {
         let mut dead_letters = DeadLetters::new(Arc::clone(&self.engine.0.broker), self.engine.clone());
         let mut records: VecDeque<v1::Record> = VecDeque::new();
@@ -119,7 +121,9 @@ impl RulesByOffset {
             let Some(record) = records.pop_front_if(|record| record.offset == Some(offset.0)) else { continue };
             let mut message = read_record(record, &self.queue.name);
             add_error(&mut message, &self.error);
-            dead_letters.publish(&self.queue, message, None, death, Some(confirmation)).await?;
+            if dead_letters.publish(&self.queue, message, None, death, Some(confirmation)).await? {
+                outcomes[id as usize] = Outcome::Stranded(death);
+            }
         }
         dead_letters.flush().await
     }

@@ -177,7 +177,7 @@ impl Held {
         self.settle(Outcome::Returned { delay }, None);
     }
 
-    fn settle(&mut self, outcome: Outcome, confirmation: Option<Confirmation>) {
+    pub(crate) fn settle(&mut self, outcome: Outcome, confirmation: Option<Confirmation>) {
         if let Some(outcomes) = self.outcomes.take() {
             // Sending fails only for a stream. A settler exists as long as any of its messages is held.
             let unreported = Some(self.unreported.as_ref().unwrap_or(&outcomes.unseen).token());

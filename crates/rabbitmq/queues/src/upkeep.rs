@@ -10,6 +10,7 @@
 //! one that lives longer, as in RabbitMQ.
 
 mod recount;
+mod stranded;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::recount::Recount;
+use self::stranded::StrandedLetters;
 use crate::dead_letters::DeadLetters;
 use crate::expiry::expires_at;
 use crate::gap_check::GapCheck;
@@ -153,6 +155,9 @@ impl QueueUpkeep {
             let reading = read_keys(self.engine.clone(), self.topic.clone(), self.group.clone(), order_by);
             AbortOnDropHandle::new(tokio::spawn(reading))
         });
+        let (engine, group, partition) = (self.engine.clone(), self.group.clone(), self.topic.partition_id());
+        let _stranded =
+            AbortOnDropHandle::new(tokio::spawn(StrandedLetters { engine, group, partition }.run()));
         if let Err(error) = self.watch(changes).await {
             tracing::debug!(queue = %self.queue.name, %error, "the upkeep of a queue ends");
         }

@@ -2,12 +2,13 @@
 //! then publishes it.
 
 use highwater_amqp_wire::Properties;
+use highwater_broker::Broker;
+use highwater_consumer_groups::share::Death;
 use highwater_gateway::convert::record_format::timestamp_ms;
 use highwater_records::Record;
-use highwater_routing::Queue;
+use highwater_routing::{Queue, QueueOptions};
 use highwater_types::TimestampMs;
 
-use crate::death_header::Death;
 use crate::expiry::{expires_at, time_to_live_ms};
 
 /// An attempt to deliver a message.
@@ -22,6 +23,7 @@ pub(crate) struct Attempt {
 
 /// Returns why a message must not be delivered, or `None` if it may be.
 pub(crate) fn death_before_delivery(
+    broker: &Broker,
     queue: &Queue,
     record: &Record,
     properties: &Properties,
@@ -35,8 +37,12 @@ pub(crate) fn death_before_delivery(
     if is_too_late {
         return Some(Death::Expired);
     }
-    let limit = queue.properties.options.delivery_limit?;
-    (attempt.returns > limit).then_some(Death::DeliveryLimit)
+    // The coordinator applies the limit when a message returns, so a new policy spares those that wait. Only the queue's
+    // own limit applies to them too, because `queue alter` promises that.
+    let exceeds = |options: &QueueOptions| options.delivery_limit.is_some_and(|limit| attempt.returns > limit);
+    let is_dead =
+        exceeds(&queue.properties.options) && (exceeds(queue.own_options()) || !broker.queues().can_strand());
+    is_dead.then_some(Death::DeliveryLimit)
 }
 
 /// Applies the limit of a Kafka share group. It counts deliveries, whereas a queue's own limit counts returns.

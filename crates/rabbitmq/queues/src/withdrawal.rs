@@ -132,7 +132,7 @@ impl Withdrawal {
     pub(crate) async fn settle(mut self) -> bool {
         let (mut settled, mut have_left) = (Vec::new(), true);
         while let Ok(mut next) = self.settler.outcomes.try_recv() {
-            if next.outcome != Outcome::Finished {
+            if !matches!(next.outcome, Outcome::Finished | Outcome::Stranded(_)) {
                 // No consumer has received the message, so its next delivery is not a redelivery.
                 next.outcome = Outcome::Unseen;
                 have_left = false;

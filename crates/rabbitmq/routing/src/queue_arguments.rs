@@ -6,8 +6,9 @@ use highwater_types::limits::STORED_ARGUMENTS_BYTES_MAX;
 use highwater_types::{Gather as _, PartitionIndex};
 
 use crate::argument::{Argument, Arguments, Given, check_size};
+use crate::binding::Destination;
 use crate::error::RoutingError;
-use crate::queue::{Queue, QueueOptions, QueueProperties, QueueType, StreamSource};
+use crate::queue::{Overflow, Queue, QueueOptions, QueueProperties, QueueType, StreamSource};
 use crate::queue_setting::{QUEUE_SETTINGS, QueueSetting};
 
 /// Delivery limit that RabbitMQ 4 gives to quorum queues without one.
@@ -15,6 +16,7 @@ pub const QUORUM_DELIVERY_LIMIT: u32 = 20;
 
 pub(crate) const AT_LEAST_ONCE: &str = "at-least-once";
 const QUEUE_TYPE: &str = "x-queue-type";
+const STRATEGY: &str = "x-dead-letter-strategy";
 const DELIVERY_LIMIT: &str = "x-delivery-limit";
 const PARTITION: &str = "x-partition";
 const TOPIC: &str = "x-topic";
@@ -134,6 +136,40 @@ impl Queue {
             self.properties.arguments.clone()
         }
     }
+
+    /// Returns whether a dead letter without a route stays in the queue. As in RabbitMQ, the strategy needs a queue that
+    /// rejects new messages when it is full, because nothing else would limit these dead letters.
+    pub fn keeps_unrouted_dead_letters(&self) -> bool {
+        is_at_least_once(self.setting(STRATEGY)) && self.properties.options.overflow != Overflow::DropHead
+    }
+
+    /// Refuses a repeated declaration that asks for `at-least-once` if the queue was declared without it. The metadata
+    /// does not compare the strategy, because released nodes do not.
+    ///
+    /// # Errors
+    /// Returns the error for any other setting that differs.
+    pub fn check_strategy(&self, declared: &Arguments) -> Result<(), RoutingError> {
+        // Versions without stored arguments have accepted the same declaration.
+        let may_have_it = is_at_least_once(self.setting(STRATEGY)) || self.properties.arguments.is_empty();
+        if may_have_it || self.is_stream() || !is_at_least_once(declared.get(STRATEGY)) {
+            return Ok(());
+        }
+        Err(RoutingError::Different {
+            existing: Destination::Queue(self.name.clone()),
+            property: STRATEGY,
+            current: "at-most-once".to_owned(),
+            requested: AT_LEAST_ONCE.to_owned(),
+        })
+    }
+
+    /// Returns the value in effect of a setting that has no field in [`QueueOptions`].
+    fn setting(&self, argument: &str) -> Option<&Argument> {
+        let setting = QueueSetting::of_argument(argument).expect("the table has each setting that is used");
+        self.policies().fold(self.properties.arguments.get(argument), |own, policy| {
+            let value = policy.rule.as_ref().and_then(|rule| rule.definition.get(setting.policy_key?));
+            value.filter(|value| policy.prevails(setting, value, self, own)).or(own)
+        })
+    }
 }
 
 impl QueueOptions {
@@ -147,6 +183,10 @@ impl QueueOptions {
         let named = |setting: &QueueSetting| name(setting).zip((setting.show)(self));
         QUEUE_SETTINGS.iter().filter_map(named).map(|(name, value)| (name.to_owned(), value)).gather()
     }
+}
+
+fn is_at_least_once(strategy: Option<&Argument>) -> bool {
+    strategy.and_then(Argument::as_text) == Some(AT_LEAST_ONCE)
 }
 
 fn stream_source(arguments: &Arguments) -> Result<Option<StreamSource>, RoutingError> {

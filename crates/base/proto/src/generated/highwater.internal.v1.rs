@@ -2701,6 +2701,19 @@ pub struct SettleRequest {
     /// In an ordered queue: the numbers of the deliveries that these outcomes end.
     #[prost(uint64, repeated, tag = "10")]
     pub deliveries: ::prost::alloc::vec::Vec<u64>,
+    /// Records whose dead letters have no route. Only from feature level 20 on.
+    #[prost(message, repeated, tag = "11")]
+    pub stranded: ::prost::alloc::vec::Vec<StrandedRange>,
+}
+/// Records that stay in their queue until their dead letters have a route. No consumer receives them.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StrandedRange {
+    /// The records.
+    #[prost(message, optional, tag = "1")]
+    pub records: ::core::option::Option<RecordRange>,
+    /// Why they left: 1 rejected, 2 expired, 3 delivery limit, 4 maximum length.
+    #[prost(uint32, tag = "2")]
+    pub death: u32,
 }
 /// Records to deliver again.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2772,6 +2785,12 @@ pub struct CountResponse {
     /// 'consumers' can then be too low.
     #[prost(bool, tag = "7")]
     pub awaits_consumers: bool,
+    /// Number of the held records that are stranded dead letters.
+    #[prost(uint64, tag = "8")]
+    pub stranded: u64,
+    /// Whether a transient auto-delete queue has had a consumer under any coordinator.
+    #[prost(bool, tag = "9")]
+    pub was_consumed: bool,
 }
 /// Finishes records.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3005,7 +3024,7 @@ pub struct UpdateLeasesRequest {
     #[prost(message, repeated, tag = "4")]
     pub leases: ::prost::alloc::vec::Vec<RecordLease>,
     /// What happens to them.
-    #[prost(oneof = "update_leases_request::Action", tags = "5, 6, 7, 8")]
+    #[prost(oneof = "update_leases_request::Action", tags = "5, 6, 7, 8, 9")]
     pub action: ::core::option::Option<update_leases_request::Action>,
 }
 /// Nested message and enum types in `UpdateLeasesRequest`.
@@ -3025,6 +3044,9 @@ pub mod update_leases_request {
         /// The records have not reached any client. Their next delivery does not count as a redelivery.
         #[prost(bool, tag = "8")]
         Unseen(bool),
+        /// The records are stranded, with this 'death' of a StrandedRange.
+        #[prost(uint32, tag = "9")]
+        Stranded(u32),
     }
 }
 /// The update is durable.

@@ -6,7 +6,8 @@ use std::time::Duration;
 use highwater_consensus::RaftGroup;
 use highwater_consumer_groups::share::{
     CheckedOffsets, LeaseGrant, LeaseId, LeaseUpdate, PartitionLog, ShareBacklog, ShareCopies, ShareDelivery,
-    ShareDescription, ShareJoin, ShareRank, ShareSettle, ShareTake, ShareWithdraw, Unfinished, Withdrawn,
+    ShareDescription, ShareJoin, ShareRank, ShareSettle, ShareTake, ShareWithdraw, Stranded, Unfinished,
+    Withdrawn,
 };
 use highwater_consumer_groups::{Coordinator, Decision, GroupName, GroupsError, MemberId, Now, TopicCatalog};
 use highwater_group_coordinator::{CoordinatorError, HeartbeatWakeup, Shard};
@@ -165,6 +166,23 @@ impl ConsumerGroups {
         self.decide(&shard, move |coordinator, now, topics| coordinator.withdraw(now, topics, &request)).await
     }
 
+    /// See [`Coordinator::next_stranded`].
+    ///
+    /// # Errors
+    /// Returns an error if another node coordinates the queue. The next call must then start over.
+    pub async fn next_stranded(
+        &self,
+        group: GroupName,
+        partition: PartitionId,
+        starts_over: bool,
+    ) -> Result<Stranded, BrokerError> {
+        let shard = self.share_shard(&group).await?;
+        self.decide(&shard, move |coordinator, now, topics| {
+            coordinator.next_stranded(now, topics, &group, partition, starts_over)
+        })
+        .await
+    }
+
     /// Finishes offsets without a message in a queue that this node coordinates. Returns the offset to check next.
     ///
     /// # Errors
@@ -221,7 +239,7 @@ impl ConsumerGroups {
     }
 
     /// Registers a task that maintains a queue which this node coordinates: the upkeep, which is woken when records have
-    /// been withdrawn or begin to wait for a consumer, or the reader of keys.
+    /// been withdrawn or begin to wait for a consumer, the reader of keys, or the task for stranded dead letters.
     ///
     /// # Errors
     /// Returns an error if another node coordinates the queue.

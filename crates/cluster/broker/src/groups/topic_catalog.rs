@@ -54,8 +54,8 @@ impl TopicCatalog for ImageCatalog {
     }
 
     fn queue_rules(&self, topic: TopicId) -> Option<QueueRules> {
-        let options =
-            &self.0.hosts().queue_of_topic(topic).filter(|queue| !queue.is_stream())?.properties.options;
+        let properties = &self.0.hosts().queue_of_topic(topic).filter(|queue| !queue.is_stream())?.properties;
+        let (options, has_parity) = (&properties.options, self.0.has_level(FeatureLevel::RABBITMQ_PARITY));
         let drops_oldest = options.overflow == Overflow::DropHead;
         let messages_max = options.messages_max.filter(|_| drops_oldest);
         // Compaction removes messages that the coordinator still counts, so the upkeep must measure such a queue.
@@ -68,6 +68,9 @@ impl TopicCatalog for ImageCatalog {
             has_single_consumer: options.has_single_active_consumer,
             has_priorities: options.priority_max.is_some(),
             is_ordered: options.order_by.is_some(),
+            returns_max: options.delivery_limit.filter(|_| has_parity),
+            // A durable queue stays, as it does when RabbitMQ restarts.
+            logs_first_consumer: has_parity && properties.is_auto_delete && !properties.is_durable,
         })
     }
 

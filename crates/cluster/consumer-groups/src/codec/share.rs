@@ -9,7 +9,7 @@ use highwater_types::{LeaderEpoch, Offset, PartitionId, TimestampMs};
 use super::{Reader, wire, write_partition};
 use crate::error::GroupsError;
 use crate::record::GroupChange;
-use crate::share::{Assignment, EpochStart, Lease, LeaseId, LedgerChange, RecordCopy, Returned};
+use crate::share::{Assignment, Death, EpochStart, Lease, LeaseId, LedgerChange, RecordCopy, Returned};
 
 pub(super) fn write_ledger(partition: PartitionId, change: &LedgerChange) -> wire::Ledger {
     let mut epoch = None;
@@ -37,6 +37,11 @@ pub(super) fn write_ledger(partition: PartitionId, change: &LedgerChange) -> wir
         LedgerChange::Assigned { records, last } => {
             wire::LedgerChange::Assigned(write_assignments(records, *last))
         }
+        LedgerChange::Stranded(offsets, death) => wire::LedgerChange::Stranded(wire::StrandedRecords {
+            offset: offsets.iter().map(|offset| offset.0).collect(),
+            death: *death as u32,
+        }),
+        LedgerChange::Consumed => wire::LedgerChange::Consumed(()),
         LedgerChange::Epoch(start) => {
             epoch = Some(wire::EpochStart { epoch: start.epoch.0, first: start.first.0 });
             // Earlier versions do not know the field `epoch`. For them, this record changes nothing.
@@ -75,6 +80,12 @@ pub(super) fn read_ledger(reader: Reader, ledger: wire::Ledger) -> Result<GroupC
             let copies = original.into_iter().map(Offset).zip(copy.into_iter().map(Offset));
             LedgerChange::Copied(copies.map(|(original, copy)| RecordCopy { original, copy }).collect())
         }
+        wire::LedgerChange::Stranded(wire::StrandedRecords { offset, death }) => {
+            let death =
+                reader.present(Death::of_number(death), "reason of a dead letter that this build knows")?;
+            LedgerChange::Stranded(offset.into_iter().map(Offset).collect(), death)
+        }
+        wire::LedgerChange::Consumed(()) => LedgerChange::Consumed,
         wire::LedgerChange::Assigned(assigned) => read_assignments(reader, assigned)?,
         wire::LedgerChange::Leased(leases) => LedgerChange::Leased(read_leases(reader, leases)?),
         wire::LedgerChange::Unleased(wire::Offsets { offset }) => {

@@ -69,7 +69,7 @@ pub(super) enum Change {
 pub(super) struct Ledger {
     #[prost(message, optional, tag = "1")]
     pub(super) partition: Option<Partition>,
-    #[prost(oneof = "LedgerChange", tags = "2, 3, 4, 5, 7, 8, 9, 10")]
+    #[prost(oneof = "LedgerChange", tags = "2, 3, 4, 5, 7, 8, 9, 10, 11, 12")]
     pub(super) change: Option<LedgerChange>,
     /// If set, `change` is empty.
     #[prost(message, optional, tag = "6")]
@@ -109,6 +109,20 @@ pub(super) enum LedgerChange {
     /// Written only from feature level 19 on.
     #[prost(message, tag = "10")]
     Assigned(Assignments),
+    /// Written only from feature level 20 on.
+    #[prost(message, tag = "11")]
+    Stranded(StrandedRecords),
+    /// Written only from feature level 20 on.
+    #[prost(message, tag = "12")]
+    Consumed(()),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct StrandedRecords {
+    #[prost(int64, repeated, tag = "1")]
+    pub(super) offset: Vec<i64>,
+    #[prost(uint32, tag = "2")]
+    pub(super) death: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]

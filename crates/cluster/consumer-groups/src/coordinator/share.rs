@@ -7,14 +7,15 @@ mod lost_records;
 mod ordered;
 mod outcomes;
 mod reset;
+mod stranded;
+mod withdraw;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
 use highwater_types::limits::{
     GROUP_MEMBERS_MAX, GROUPS_MAX, SHARE_WINDOW_RECORDS, SHARE_WINDOW_RECORDS_IN_UPGRADE,
-    SHARE_WITHDRAWN_RECORDS_MAX,
 };
 use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, TopicName};
 
@@ -27,8 +28,7 @@ use crate::ids::{GroupName, MemberId};
 use crate::record::GroupChange;
 use crate::share::{
     Dispatcher, EpochStart, Ledger, LedgerChange, PartitionLog, QueueRules, Returned, ShareBacklog,
-    ShareDelivery, ShareJoin, ShareRank, ShareSettle, ShareTake, ShareWithdraw, Withdrawn, key_reader_member,
-    upkeep_member,
+    ShareDelivery, ShareJoin, ShareRank, ShareSettle, ShareTake, key_reader_member, upkeep_member,
 };
 
 /// How long a new coordinator waits for consumers to report the records that they hold. Until then, it delivers
@@ -52,6 +52,7 @@ impl DecisionBuilder<'_> {
             None => self.join_with_claims(request),
         }
         self.renew_share_session(group, consumer);
+        self.log_first_consumer(request);
         let ranked = self.queue(group).filter(|(_, rules)| rules.has_priorities);
         let unranked = ranked.and_then(|(queue, rules)| {
             let first = self.coordinator.shares.get(group)?.first_unranked(queue, rules)?;
@@ -85,6 +86,17 @@ impl DecisionBuilder<'_> {
             dispatcher.note_use(consumer, self.now.uptime);
             given.retain(|(partition, offset)| !dispatcher.holds(consumer, *partition, *offset));
             self.give_back(group, given, Duration::ZERO);
+        }
+    }
+
+    fn log_first_consumer(&mut self, request: &ShareJoin) {
+        let group = &request.group;
+        if !request.keeps_queue
+            && !request.is_worker
+            && let Some((queue, _)) = self.queue(group).filter(|(_, rules)| rules.logs_first_consumer)
+            && self.ledger(group, queue).is_some_and(|ledger| !ledger.was_consumed())
+        {
+            self.log_share(group, queue, LedgerChange::Consumed);
         }
     }
 
@@ -269,73 +281,6 @@ impl DecisionBuilder<'_> {
         Some((PartitionId { topic, index: PartitionIndex(0) }, self.topics.queue_rules(topic)?))
     }
 
-    /// Withdraws the oldest waiting records above the queue's maximum length.
-    fn limit_length(&mut self, group: &GroupName) {
-        if let Some((queue, rules)) = self.queue(group)
-            && let Some(max) = rules.waiting_max
-        {
-            self.withdraw_above(group, queue, rules, max);
-            self.hand_out_ordered(group);
-        }
-    }
-
-    fn withdraw_above(&mut self, group: &GroupName, queue: PartitionId, rules: QueueRules, waiting_max: u64) {
-        let Some((dispatcher, ledger)) = self.coordinator.shares.get(group).zip(self.ledger(group, queue))
-        else {
-            return;
-        };
-        let possible_excess = dispatcher.waiting(queue, ledger).saturating_sub(waiting_max);
-        if possible_excess == 0 {
-            return;
-        }
-        // A new record counts only once its priority or key is known, because a consumer may receive it then.
-        let unranked = dispatcher.first_unranked(queue, rules);
-        // An offset that may have no message must not push one out.
-        let unchecked = dispatcher.first_unchecked(queue, ledger);
-        let first_uncounted = unranked.into_iter().chain(unchecked).min();
-        let uncounted = first_uncounted.map_or(0, |first| dispatcher.waiting_from(queue, ledger, first));
-        let excess = possible_excess.saturating_sub(uncounted).min(withdrawn_at_once(rules) as u64);
-        if excess > 0 {
-            let oldest = dispatcher.oldest(queue, ledger, excess);
-            self.withdraw_records(group, rules, oldest);
-        }
-        if unchecked.is_some() {
-            self.wake(group, upkeep_member());
-        }
-    }
-
-    /// Removes waiting records from a queue. If they are to become dead letters, the queue's upkeep holds them until it
-    /// has copied them. It holds a limited number. The others stay in the queue until then.
-    fn withdraw_records(
-        &mut self,
-        group: &GroupName,
-        rules: QueueRules,
-        records: Vec<(PartitionId, Range<Offset>)>,
-    ) {
-        if !rules.has_dead_letters {
-            let mut finished: BTreeMap<PartitionId, Vec<Range<Offset>>> = BTreeMap::new();
-            records
-                .into_iter()
-                .for_each(|(partition, range)| finished.entry(partition).or_default().push(range));
-            for (partition, ranges) in finished {
-                self.log_share(group, partition, LedgerChange::Finished(ranges));
-            }
-            return;
-        }
-        let Coordinator { state, shares, .. } = &mut *self.coordinator;
-        let (Some(found), Some(dispatcher)) = (state.share_group(group), shares.get_mut(group)) else { return };
-        let before = dispatcher.withdrawn_count();
-        for (partition, range) in records {
-            let Some(ledger) = found.ledger(partition) else { continue };
-            let room = SHARE_WITHDRAWN_RECORDS_MAX.saturating_sub(dispatcher.withdrawn_count());
-            let end = range.end.min(range.start.plus(room as i64));
-            dispatcher.withdraw(partition, ledger, range.start..end);
-        }
-        if dispatcher.withdrawn_count() > before {
-            self.wake(group, upkeep_member());
-        }
-    }
-
     /// Sets the priorities of new records, and delivers them. Those that are still waiting then count towards the queue's
     /// maximum length. Returns the first record whose priority is needed next.
     pub(super) fn rank(&mut self, request: &ShareRank) -> Result<Option<Offset>, GroupsError> {
@@ -360,50 +305,6 @@ impl DecisionBuilder<'_> {
         self.limit_length(group);
         let dispatcher = self.coordinator.shares.get(group);
         Ok(dispatcher.and_then(|dispatcher| dispatcher.first_unranked(log.partition, rules)))
-    }
-
-    /// Withdraws expired records, and the oldest ones above a limit. Does nothing if there is no queue, or while
-    /// consumers may still claim records from a new coordinator.
-    pub(super) fn withdraw(&mut self, request: &ShareWithdraw) -> Result<Withdrawn, GroupsError> {
-        let ShareWithdraw { group, logs, expired, waiting_max } = request;
-        if !self.is_queue(logs) {
-            return Ok(Withdrawn::default());
-        }
-        self.check_current(group, logs)?;
-        self.take_in(group, logs);
-        let Some((queue, rules)) = self.queue(group) else { return Ok(Withdrawn::default()) };
-        for (partition, end) in expired {
-            let records = self.waiting_in(group, *partition, Offset(0)..*end).take(withdrawn_at_once(rules));
-            let records = records.map(|range| (*partition, range)).collect();
-            self.withdraw_records(group, rules, records);
-        }
-        if let Some((max, measured)) = waiting_max {
-            let newer = self.waiting_in(group, queue, *measured..Offset(i64::MAX));
-            let newer = newer.map(|range| range.end.0.abs_diff(range.start.0)).sum();
-            self.withdraw_above(group, queue, rules, max.saturating_add(newer));
-        }
-        self.hand_out_ordered(group);
-        let first = |log: &PartitionLog| {
-            let first = self.waiting_in(group, log.partition, Offset(0)..log.end).next();
-            first.map(|range| (log.partition, range.start))
-        };
-        let oldest: Vec<_> = logs.iter().filter_map(first).collect();
-        let dispatcher = self.coordinator.shares.get_mut(group);
-        let dead_letters = dispatcher.map(|dispatcher| {
-            dispatcher.note_oldest(oldest.first().map(|(_, offset)| *offset));
-            dispatcher.withdrawn()
-        });
-        Ok(Withdrawn { dead_letters: dead_letters.unwrap_or_default(), oldest })
-    }
-
-    fn waiting_in(
-        &self,
-        group: &GroupName,
-        id: PartitionId,
-        range: Range<Offset>,
-    ) -> impl Iterator<Item = Range<Offset>> {
-        let found = self.coordinator.shares.get(group).zip(self.ledger(group, id));
-        found.map(|(dispatcher, ledger)| dispatcher.waiting_in(id, ledger, range)).into_iter().flatten()
     }
 
     /// Removes a consumer. `last` is the number of the last delivery that it has received, if it has said so.
@@ -546,7 +447,8 @@ impl DecisionBuilder<'_> {
     }
 
     /// Logs that records were returned, and schedules their next delivery.
-    fn give_back(&mut self, group: &GroupName, records: Vec<(PartitionId, Offset)>, delay: Duration) {
+    fn give_back(&mut self, group: &GroupName, mut records: Vec<(PartitionId, Offset)>, delay: Duration) {
+        self.limit_returns(group, &mut records);
         // The log stores milliseconds.
         let delay_ms = delay.as_millis() as u64;
         let (delay, ready_at) =
@@ -591,9 +493,4 @@ impl DecisionBuilder<'_> {
         let dispatcher = self.coordinator.shares.get_mut(group);
         dispatcher.map(|dispatcher| dispatcher.take(consumer, received)).unwrap_or_default()
     }
-}
-
-/// Returns how many records can leave a queue in one step.
-fn withdrawn_at_once(rules: QueueRules) -> usize {
-    if rules.has_dead_letters { SHARE_WITHDRAWN_RECORDS_MAX } else { usize::MAX }
 }

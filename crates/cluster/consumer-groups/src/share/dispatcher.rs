@@ -6,6 +6,7 @@ mod description;
 mod holdings;
 mod leases;
 mod ordered;
+mod stranded;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -20,6 +21,7 @@ use self::holdings::Holder;
 use self::leases::LEASE_HOLDER;
 use super::free_consumers::{FreeConsumers, Turn};
 use super::ledger::{Ledger, ShareGroup};
+use super::stranded::STRANDED_HOLDER;
 use super::{Assignment, DeliveredRecords, Gaps, PartitionLog, QueueRules, ShareDelivery, ShareJoin};
 use crate::ids::MemberId;
 use crate::time::{Now, Uptime};
@@ -317,7 +319,7 @@ impl Dispatcher {
                     found.has_lost |= same.iter().any(|(_, released)| released.number >= first);
                     self.change_held(holder, |held| held - same.len());
                 }
-                None if holder.as_str() == LEASE_HOLDER => {}
+                None if [LEASE_HOLDER, STRANDED_HOLDER].contains(&holder.as_str()) => {}
                 // Otherwise, only the upkeep holds records without being a consumer.
                 None => self.withdrawn -= same.len(),
             }

@@ -1,4 +1,4 @@
-//! Replicated state of share groups: which records are finished, returned or leased, and which have copies.
+//! Replicated state of share groups: which records are finished, returned, leased or stranded, and which have copies.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,7 +8,7 @@ use highwater_types::limits::{SHARE_COPIES_MAX, SHARE_EPOCHS_MAX, SHARE_LEASES_M
 use highwater_types::{LeaderEpoch, Offset, PartitionId, TimestampMs, TopicId};
 
 use super::offset_ranges::OffsetRanges;
-use super::{Lease, PartitionLog};
+use super::{Death, Lease, PartitionLog};
 use crate::error::GroupsError;
 use crate::ids::MemberId;
 
@@ -38,6 +38,10 @@ pub enum LedgerChange {
         /// The highest number that an assignment has ever had.
         last: u64,
     },
+    /// These unfinished records wait for their dead letters, and are never delivered again.
+    Stranded(Vec<Offset>, Death),
+    /// The queue has got its first consumer.
+    Consumed,
 }
 
 impl LedgerChange {
@@ -108,6 +112,8 @@ pub struct Ledger {
     leases: BTreeMap<Offset, Lease>,
     assignments: BTreeMap<Offset, Assignment>,
     last_assignment: u64,
+    stranded: BTreeMap<Offset, Death>,
+    was_consumed: bool,
 }
 
 impl Ledger {
@@ -122,6 +128,8 @@ impl Ledger {
             leases: BTreeMap::new(),
             assignments: BTreeMap::new(),
             last_assignment: 0,
+            stranded: BTreeMap::new(),
+            was_consumed: false,
         }
     }
 
@@ -153,6 +161,15 @@ impl Ledger {
     /// Returns who holds which record, if the queue is ordered by key.
     pub fn assignments(&self) -> &BTreeMap<Offset, Assignment> {
         &self.assignments
+    }
+
+    /// Returns the records that wait for their dead letters.
+    pub fn stranded(&self) -> &BTreeMap<Offset, Death> {
+        &self.stranded
+    }
+
+    pub(crate) fn was_consumed(&self) -> bool {
+        self.was_consumed
     }
 
     pub(crate) fn last_assignment(&self) -> u64 {
@@ -213,6 +230,7 @@ impl Ledger {
         let last = last_returned.max(self.copies.last_key_value().map(|(last, _)| *last));
         let last = last.max(self.leases.last_key_value().map(|(last, _)| *last));
         let last = last.max(self.assignments.last_key_value().map(|(last, _)| *last));
+        let last = last.max(self.stranded.last_key_value().map(|(last, _)| *last));
         if self.floor <= first && self.finished.end() <= Some(first) && last < Some(first) {
             return None;
         }
@@ -223,6 +241,7 @@ impl Ledger {
         drop(cut.copies.split_off(&first));
         drop(cut.leases.split_off(&first));
         drop(cut.assignments.split_off(&first));
+        drop(cut.stranded.split_off(&first));
         Some(cut)
     }
 
@@ -233,6 +252,11 @@ impl Ledger {
         let copies: Vec<_> = self.copies_in(self.floor..Offset(i64::MAX)).collect();
         let leases: Vec<_> = self.leases.iter().map(|(offset, lease)| (*offset, lease.clone())).collect();
         let records = self.assignments.iter().map(|(offset, held)| (*offset, held.clone())).collect();
+        let stranded = Death::ALL.map(|death| {
+            let same = self.stranded.iter().filter(|(_, own)| **own == death);
+            let offsets: Vec<_> = same.map(|(offset, _)| *offset).collect();
+            (!offsets.is_empty()).then_some(LedgerChange::Stranded(offsets, death))
+        });
         [
             Some(LedgerChange::Started(self.floor)),
             Some(LedgerChange::Reached(self.reach)),
@@ -242,8 +266,10 @@ impl Ledger {
             (!leases.is_empty()).then_some(LedgerChange::Leased(leases)),
             (self.last_assignment > 0)
                 .then_some(LedgerChange::Assigned { records, last: self.last_assignment }),
+            self.was_consumed.then_some(LedgerChange::Consumed),
         ]
         .into_iter()
+        .chain(stranded)
         .flatten()
         .chain(self.epochs.iter().copied().map(LedgerChange::Epoch))
     }
@@ -273,6 +299,8 @@ impl Ledger {
             LedgerChange::Copied(copies) => self.add_copies(copies)?,
             LedgerChange::Leased(leases) => self.add_leases(leases)?,
             LedgerChange::Assigned { records, last } => self.add_assignments(records, *last)?,
+            LedgerChange::Stranded(offsets, death) => self.strand(offsets, *death)?,
+            LedgerChange::Consumed => self.was_consumed = true,
             LedgerChange::Unleased(offsets) => offsets.iter().for_each(|offset| self.release(*offset)),
         }
         // Deliveries in earlier epochs can only be about finished records, or about lost ones.
@@ -286,9 +314,9 @@ impl Ledger {
         }
     }
 
-    /// Returns whether the record may have been delivered and is not finished yet.
+    /// Returns whether the record may have been delivered, and may be delivered again.
     fn is_deliverable(&self, offset: Offset) -> bool {
-        offset < self.reach && !self.is_finished(offset)
+        offset < self.reach && !self.is_finished(offset) && !self.stranded.contains_key(&offset)
     }
 
     fn add_copies(&mut self, copies: &[RecordCopy]) -> Result<(), GroupsError> {
@@ -328,6 +356,18 @@ impl Ledger {
         }
     }
 
+    fn strand(&mut self, offsets: &[Offset], death: Death) -> Result<(), GroupsError> {
+        for offset in offsets {
+            if self.is_finished(*offset) {
+                return Err(contradiction(format!("record {offset} is stranded but finished")));
+            }
+            self.release(*offset);
+            self.returned.remove(offset);
+            self.stranded.insert(*offset, death);
+        }
+        Ok(())
+    }
+
     fn release(&mut self, offset: Offset) {
         self.leases.remove(&offset);
         self.assignments.remove(&offset);
@@ -351,6 +391,7 @@ impl Ledger {
         self.copies.extract_if(range.clone(), |_, _| true).for_each(drop);
         self.leases.extract_if(range.clone(), |_, _| true).for_each(drop);
         self.assignments.extract_if(range.clone(), |_, _| true).for_each(drop);
+        self.stranded.extract_if(range.clone(), |_, _| true).for_each(drop);
         self.reach = self.reach.max(range.end);
         self.finished.insert(range);
         while let Some(end) = self.finished.pop_from(self.floor) {

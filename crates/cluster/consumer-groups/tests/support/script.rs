@@ -107,8 +107,9 @@ pub(super) struct Words<'a> {
     pub(super) flags: BTreeMap<&'a str, &'a str>,
 }
 
-const FLAGS: [&str; 21] = [
+const FLAGS: [&str; 22] = [
     "capacity",
+    "returns",
     "priority",
     "holds",
     "delay",
@@ -249,6 +250,8 @@ impl Script {
                     has_single_consumer: words.has("single"),
                     has_priorities: words.has("ranked"),
                     is_ordered: false,
+                    returns_max: words.number("returns"),
+                    logs_first_consumer: false,
                 });
                 Vec::new()
             }

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use highwater_consumer_groups::share::{
-    DeliveredRecords, EpochStart, Gaps, LedgerChange, Outcome, PartitionLog, RecordCopy, ShareCopies,
+    Death, DeliveredRecords, EpochStart, Gaps, LedgerChange, Outcome, PartitionLog, RecordCopy, ShareCopies,
     ShareDelivery, ShareJoin, ShareRank, ShareSettle, ShareTake, ShareWithdraw,
 };
 use highwater_consumer_groups::{Decision, MemberId};
@@ -41,6 +41,14 @@ pub(super) fn ledger_change(change: &LedgerChange) -> String {
         LedgerChange::Leased(leases) => format!("leased {leases:?}"),
         LedgerChange::Assigned { records, .. } => format!("assigned {records:?}"),
         LedgerChange::Unleased(offsets) => format!("unleased {offsets:?}"),
+        LedgerChange::Stranded(offsets, death) => {
+            format!(
+                "stranded {} ({})",
+                offsets.iter().map(Offset::to_string).collect::<Vec<_>>().join(","),
+                death.name()
+            )
+        }
+        LedgerChange::Consumed => "consumed".to_owned(),
         LedgerChange::Copied(copies) => {
             format!("copied {}", copies.iter().map(copy).collect::<Vec<_>>().join(","))
         }
@@ -55,6 +63,8 @@ impl Script {
             "take" => self.share_take(words),
             "finish" => self.share_settle(words, Outcome::Finished),
             "unseen" => self.share_settle(words, Outcome::Unseen),
+            "strand" => self.share_settle(words, Outcome::Stranded(Death::Rejected)),
+            "untried" | "stranded" => self.share_stranded(words),
             "return" => {
                 let delay = words.flags.get("delay").map_or(Duration::ZERO, |text| duration(text));
                 self.share_settle(words, Outcome::Returned { delay })
@@ -206,6 +216,19 @@ impl Script {
             *received = deliveries.last().map_or(*received, |last| last.number);
         }
         lines
+    }
+
+    fn share_stranded(&mut self, words: &Words<'_>) -> Vec<String> {
+        let (now, partition) = (self.cluster.now(), self.topics.partition(words.plain[2]));
+        let starts_over = words.plain[0] == "stranded";
+        let next =
+            self.cluster.coordinator.next_stranded(now, &self.topics, &words.group(), partition, starts_over);
+        next.answer
+            .unwrap()
+            .records
+            .iter()
+            .map(|(offset, death)| format!("{offset} {}", death.name()))
+            .collect()
     }
 
     fn share_withdraw(&mut self, words: &Words<'_>) -> Vec<String> {

@@ -9,7 +9,7 @@ use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::update_leases_request::Action;
 use highwater_types::{LeaderEpoch, Offset};
 
-use super::share_groups::read_partition;
+use super::share_groups::{read_partition, read_stranded};
 
 pub(crate) fn write_grant(grant: &LeaseGrant) -> v1::GrantLeasesRequest {
     let records = grant.records.iter().map(|(offset, epoch)| v1::Delivery {
@@ -46,6 +46,7 @@ pub(crate) fn write_update(update: &LeaseUpdate) -> v1::UpdateLeasesRequest {
         LeaseAction::End(Outcome::Returned { delay }) => Action::ReturnAfterMs(delay.as_millis() as u64),
         LeaseAction::End(Outcome::Finished) => Action::Finished(true),
         LeaseAction::End(Outcome::Unseen) => Action::Unseen(true),
+        LeaseAction::End(Outcome::Stranded(death)) => Action::Stranded(death as u32),
     };
     v1::UpdateLeasesRequest {
         group: update.group.as_str().to_owned(),
@@ -64,6 +65,7 @@ pub(super) fn read_update(request: &v1::UpdateLeasesRequest) -> Result<LeaseUpda
         }
         Some(Action::Finished(_)) => LeaseAction::End(Outcome::Finished),
         Some(Action::Unseen(_)) => LeaseAction::End(Outcome::Unseen),
+        Some(Action::Stranded(death)) => LeaseAction::End(read_stranded(death)?),
         None => return Err(BrokerError::invalid_request("the field 'action' is not set")),
     };
     Ok(LeaseUpdate {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::{
-    CrowdingKey, DeliveredRecords, Gaps, HeldRecord, Outcome, PartitionLog, RecordCopy, ReturnedRecord,
+    CrowdingKey, Death, DeliveredRecords, Gaps, HeldRecord, Outcome, PartitionLog, RecordCopy, ReturnedRecord,
     ShareConsumer, ShareCopies, ShareDelivery, ShareDescription, ShareJoin, ShareSettle, ShareTake, Unfinished,
 };
 use highwater_consumer_groups::{GroupName, MemberId};
@@ -124,6 +124,9 @@ pub(crate) fn write_settle(partition: PartitionId, settle: &ShareSettle) -> v1::
     for (records, outcome) in &settle.outcomes {
         match outcome {
             Outcome::Finished => request.finished.push(write_delivered(records)),
+            Outcome::Stranded(death) => request
+                .stranded
+                .push(v1::StrandedRange { records: Some(write_delivered(records)), death: *death as u32 }),
             Outcome::Unseen => request.unseen.push(write_delivered(records)),
             Outcome::Returned { delay } => request.returned.push(v1::ReturnedRange {
                 records: Some(write_delivered(records)),
@@ -143,12 +146,22 @@ pub(crate) fn read_settle(request: v1::SettleRequest) -> Result<ShareSettle, Bro
         let delay = Duration::from_millis(returned.delay_ms);
         read(returned.records.unwrap_or_default(), Outcome::Returned { delay })
     });
+    let stranded = request
+        .stranded
+        .into_iter()
+        .map(|stranded| read(stranded.records.unwrap_or_default(), read_stranded(stranded.death)?));
     Ok(ShareSettle {
         group: GroupName::new(&request.group)?,
         consumer: MemberId::new(&request.consumer)?,
         deliveries: request.deliveries,
-        outcomes: finished.chain(unseen).chain(returned).collect::<Result<_, BrokerError>>()?,
+        outcomes: finished.chain(unseen).chain(returned).chain(stranded).collect::<Result<_, BrokerError>>()?,
     })
+}
+
+pub(super) fn read_stranded(death: u32) -> Result<Outcome, BrokerError> {
+    let unknown =
+        || BrokerError::invalid_request(format!("this version knows no reason {death} for a dead letter"));
+    Death::of_number(death).map(Outcome::Stranded).ok_or_else(unknown)
 }
 
 /// Returns the request for the next records that a report of outcomes can include.

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use highwater_broker::{BrokerError, OffsetLookup, OffsetQuery, TopicRef};
 use highwater_consumer_groups::MemberId;
 use highwater_consumer_groups::share::{
-    DeliveredRecords, Gaps, Outcome, PartitionLog, ShareDelivery, ShareJoin, ShareSettle, ShareTake,
+    Death, DeliveredRecords, Gaps, Outcome, PartitionLog, ShareDelivery, ShareJoin, ShareSettle, ShareTake,
 };
 use highwater_gateway::access::Rights;
 use highwater_gateway::to;
@@ -29,7 +29,6 @@ use tokio::time::{Instant, sleep};
 use super::offset_runs::runs;
 use super::{AcknowledgeError, ShareContext};
 use crate::RulesByOffset;
-use crate::death_header::Death;
 use crate::ordered::{Tenure, is_ordered_for};
 use crate::when_to_dead_letter::death_by_group_limit;
 

@@ -1,6 +1,6 @@
 //! Decides which of the messages that a worker was assigned go into its response.
 
-use highwater_consumer_groups::share::{Outcome, ShareDelivery};
+use highwater_consumer_groups::share::{Death, Outcome, ShareDelivery};
 use highwater_gateway::convert::record_format::structured;
 use highwater_proto::v1;
 use highwater_records::Record;
@@ -9,7 +9,6 @@ use prost::Message;
 
 use super::receipt::Receipt;
 use crate::api_messages::content;
-use crate::death_header::Death;
 use crate::message::routing_key_of;
 use crate::return_delay;
 

@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::BrokerError;
-use highwater_consumer_groups::share::{LeaseAction, LeaseId, Outcome};
+use highwater_consumer_groups::share::{Death, LeaseAction, LeaseId, Outcome};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset};
 
 use super::receipt::Receipt;
 use super::{MESSAGES_MAX, WorkQueue, lease_time};
-use crate::death_header::Death;
 use crate::engine::LEADER_TIMEOUT;
 use crate::{QueueSession, retry, return_delay};
 
@@ -105,7 +104,7 @@ impl WorkQueue {
         Ok(ended)
     }
 
-    /// Finishes the messages whose dead letters are stored. The others keep their leases, for the client's retry.
+    /// Ends the leases of the messages whose dead letters are stored or stranded. The others stay for the client's retry.
     async fn reject(&self, leases: &Leases, error: String) -> Result<Leases, BrokerError> {
         let rules = self.rules()?.with_error(error);
         if !rules.keeps_dead_letters() {
@@ -120,10 +119,14 @@ impl WorkQueue {
         valid.sort_unstable();
         valid.dedup();
         let deaths: Vec<_> = valid.iter().map(|(offset, _)| (*offset, Death::Rejected)).collect();
-        let mut outcomes = rules.store_dead_letters(&deaths).await.into_iter();
-        valid.retain(|_| outcomes.next() == Some(Outcome::Finished));
-        ended.extend(self.end(&valid, Outcome::Finished).await?);
-        match valid.len() == deaths.len() {
+        let outcomes = rules.store_dead_letters(&deaths).await;
+        let final_outcomes = [Outcome::Finished, Outcome::Stranded(Death::Rejected)];
+        for outcome in final_outcomes.into_iter().filter(|outcome| outcomes.contains(outcome)) {
+            let same = valid.iter().zip(&outcomes).filter(|(_, own)| **own == outcome);
+            let same: Leases = same.map(|(lease, _)| *lease).collect();
+            ended.extend(self.end(&same, outcome).await?);
+        }
+        match outcomes.iter().all(|outcome| final_outcomes.contains(outcome)) {
             true => Ok(ended),
             false => {
                 Err(BrokerError::new(ErrorCode::Unavailable, "a dead letter is not stored yet; try again"))

@@ -275,7 +275,7 @@ impl Take {
                 now: broker.clock().now(),
             };
             let receipt = Receipt { topic: self.queue.topic.id, secret, offset: delivery.offset };
-            match death_before_delivery(&queue, &record, &properties, attempt) {
+            match death_before_delivery(broker, &queue, &record, &properties, attempt) {
                 Some(death) => selection.dead.push((delivery, death)),
                 None => selection.add(&queue.name, delivery, record, receipt),
             }

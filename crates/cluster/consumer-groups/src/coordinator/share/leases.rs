@@ -162,6 +162,7 @@ impl DecisionBuilder<'_> {
                 let ranges = runs.map(|run| run[0]..run[run.len() - 1].next()).collect();
                 self.log_share(group, partition, LedgerChange::Finished(ranges));
             }
+            Outcome::Stranded(death) => self.strand(group, partition, offsets, death),
             Outcome::Unseen => {
                 offsets.iter().for_each(|offset| dispatcher.put_back(partition, *offset));
                 self.log_share(group, partition, LedgerChange::Unleased(offsets));

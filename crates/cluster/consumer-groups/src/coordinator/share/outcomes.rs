@@ -55,6 +55,9 @@ impl DecisionBuilder<'_> {
         }
         let Some(dispatcher) = self.coordinator.shares.get_mut(group) else { return };
         let released = dispatcher.release(partition, [offsets], Some(&request.consumer));
+        if let Outcome::Stranded(death) = outcome {
+            return self.strand(group, partition, released, death);
+        }
         if let Outcome::Returned { delay } = outcome {
             return self.give_back(
                 group,

@@ -128,6 +128,8 @@ impl DecisionBuilder<'_> {
 /// Returns an upper bound for the size of the records that recreate a ledger.
 fn logged_bytes_max(group: &GroupName, ledger: &Ledger) -> usize {
     let items = |change| match change {
+        LedgerChange::Consumed => 1,
+        LedgerChange::Stranded(offsets, _) => offsets.len(),
         LedgerChange::Finished(ranges) => ranges.len(),
         LedgerChange::Returned(records) => records.len(),
         LedgerChange::Copied(copies) => copies.len(),

@@ -129,19 +129,19 @@ impl Dispatcher {
         let unused = self.used_at.map(|used_at| now.0.saturating_sub(used_at.0));
         let floor = logs.first().and_then(|log| group.ledger(log.partition)).map(Ledger::floor);
         let mut backlog = ShareBacklog {
-            waiting: 0,
-            held: 0,
-            blocked: 0,
             consumers: self.consumers(),
             floor,
             unused,
             had_consumers: self.had_consumers,
             awaits_consumers: self.is_claiming,
+            ..ShareBacklog::default()
         };
         for log in logs {
             let found = (group.ledger(log.partition), self.partitions.get(&log.partition));
             let (Some(ledger), Some(deliveries)) = found else { continue };
             backlog.held += deliveries.held.len() as u64;
+            backlog.stranded += ledger.stranded().len() as u64;
+            backlog.was_consumed |= ledger.was_consumed();
             let is_counted = !mutant!(ClaimsUncounted) || !self.is_claiming;
             backlog.waiting += if is_counted { deliveries.waiting(ledger) } else { 0 };
         }

@@ -12,7 +12,7 @@ use crate::ids::MemberId;
 use crate::share::key_order::KeyOrder;
 use crate::share::ledger::Ledger;
 use crate::share::ranking::Ranking;
-use crate::share::{QueueRules, ShareDelivery};
+use crate::share::{OffsetRanges, QueueRules, ShareDelivery};
 use crate::time::Uptime;
 
 /// Deliveries of one partition.
@@ -36,6 +36,8 @@ pub(super) struct Deliveries {
     pub(super) delayed: Deadlines<Offset>,
     /// When each lease expires. Those of an earlier coordinator are added when the period for claims ends.
     pub(super) lease_ends: Deadlines<Offset>,
+    /// Stranded records whose dead letters are to be tried next. Some of them may be finished by now.
+    pub(super) untried: OffsetRanges,
     /// Waiting records below `next`, if the queue has priorities. They include those in `ready`.
     pub(super) ranking: Ranking,
     /// Empty unless the queue is ordered by key. It then replaces `next`.
@@ -54,12 +56,14 @@ impl Deliveries {
             ready: BTreeSet::new(),
             delayed: Deadlines::default(),
             lease_ends: Deadlines::default(),
+            untried: OffsetRanges::default(),
             ranking: Ranking::default(),
             order: KeyOrder::new(ledger.floor()),
         };
         if !mutant!(LeaseLostInFailover) {
             deliveries.hold_leased(ledger, ledger.leases().keys().copied());
         }
+        deliveries.hold_stranded(ledger, ledger.stranded().keys().copied());
         deliveries
     }
 
