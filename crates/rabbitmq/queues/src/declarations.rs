@@ -93,7 +93,15 @@ impl QueueSession {
             let properties = properties.with_arguments(arguments, default_type)?;
             self.check_queue_declaration(name, &properties)?;
             let expects_limit = properties.expects_delivery_limit();
-            let (declared, is_new) = self.declare_checked(name, properties.clone()).await?;
+            let (declared, is_new) = match self.declare_checked(name, properties.clone()).await {
+                // This node's metadata is current after such an error.
+                Err(error @ QueueError::Routing(RoutingError::Different { .. })) => {
+                    let known = self.queues().known_queue(name);
+                    let completed = known.and_then(|known| properties.clone().completed_by(&known.queue));
+                    self.declare_checked(name, completed.ok_or(error)?).await?
+                }
+                declared => declared?,
+            };
             declared.queue.check_strategy(&properties.arguments)?;
             // Below feature level 19, the controller does not set the limit. Without a dead-letter exchange, the limit would
             // drop a confirmed message.

@@ -68,6 +68,24 @@ impl QueueProperties {
         self.arguments.clear();
     }
 
+    /// Completes the declaration of a worker that knows nothing of its queue's order per key. If an operator has created
+    /// the queue, the worker need not know its other settings either. Returns `None` in all other cases.
+    pub fn completed_by(mut self, queue: &Queue) -> Option<Self> {
+        let known = queue.properties.declared.as_deref().unwrap_or(queue.own_options());
+        if self.options.order_by.replace(known.order_by.clone()?).is_some() {
+            return None;
+        }
+        if queue.properties.arguments.is_empty() {
+            self.is_durable = queue.properties.is_durable;
+            for (name, value) in
+                known.arguments().iter().filter(|(name, _)| !self.arguments.contains_key(*name))
+            {
+                (QueueSetting::of_argument(name)?.read)(&mut self.options, Given(name, value)).ok()?;
+            }
+        }
+        Some(self)
+    }
+
     /// Returns whether this is a quorum queue that relies on RabbitMQ's default delivery limit.
     pub fn expects_delivery_limit(&self) -> bool {
         self.options.queue_type == QueueType::Quorum && !self.arguments.contains_key(DELIVERY_LIMIT)
