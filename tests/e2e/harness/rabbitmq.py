@@ -12,6 +12,8 @@ from .program import Programs
 from .waiting import wait_for
 
 VERSION = "4.2"
+# Idle schedulers do not spin, because RabbitMQ shares the cores with nodes and clients.
+ERLANG_FLAGS = "-noinput +sbwt none +sbwtdcpu none +sbwtdio none -kernel inet_dist_use_interface {127,0,0,1}"
 
 
 def installation() -> Path:
@@ -26,8 +28,11 @@ def installation() -> Path:
 class RabbitMq:
     """One node with the user `guest`. It runs during a `with` block."""
 
-    def __init__(self, folder: Path, ports: Sequence[int] = (), plugins: Sequence[str] = (), settings: Mapping[str, object] = {}) -> None:
-        """`ports` are those of AMQP and of the management API."""
+    def __init__(
+        self, folder: Path, ports: Sequence[int] = (), plugins: Sequence[str] = (), settings: Mapping[str, object] = {},
+        advanced: Mapping[str, int] = {},
+    ) -> None:
+        """`ports` are those of AMQP and of the management API. `advanced` has settings that rabbitmq.conf has no name for."""
         folder.mkdir(parents=True, exist_ok=True)
         self.amqp_port, self.http_port = ports or free_ports(2)
         names_port, nodes_port = free_ports(2)
@@ -43,7 +48,7 @@ class RabbitMq:
             "RABBITMQ_NODENAME": "rabbit@localhost", "RABBITMQ_DIST_PORT": str(nodes_port),
             "RABBITMQ_CONFIG_FILE": f"{folder}/rabbitmq.conf", "RABBITMQ_ENABLED_PLUGINS_FILE": f"{folder}/plugins",
             "RABBITMQ_MNESIA_BASE": f"{folder}/data", "RABBITMQ_LOG_BASE": str(folder),
-            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-noinput -kernel inet_dist_use_interface {127,0,0,1}",
+            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": ERLANG_FLAGS + "".join(f" -rabbit {name} {value}" for name, value in advanced.items()),
             # Otherwise, the script starts Erlang in a process group of its own, which `kill` would miss.
             "RUNNING_UNDER_SYSTEMD": "true",
         }

@@ -102,9 +102,16 @@ def connection(
     """Opens a blocking connection, with TLS if the nodes have it. The options are those of pika."""
     if authority := _authority(nodes):
         options["ssl_options"] = pika.SSLOptions(ssl.create_default_context(cafile=authority), "127.0.0.1")
+    with connection_to(nodes.ports["amqp"][node - 1], host, user, password, **options) as opened:
+        yield opened
+
+
+@contextmanager
+def connection_to(port: int, host: str, user: str, password: str, **options: Any) -> Iterator[Any]:
+    """Opens a blocking connection to any broker on 127.0.0.1."""
     patient: dict[str, Any] = {"heartbeat": 0, "socket_timeout": PATIENCE_SECONDS, "stack_timeout": PATIENCE_SECONDS}
     opened = pika.BlockingConnection(pika.ConnectionParameters(
-        "127.0.0.1", nodes.ports["amqp"][node - 1], host, pika.PlainCredentials(user, password), **(patient | options)
+        "127.0.0.1", port, host, pika.PlainCredentials(user, password), **(patient | options)
     ))
     try:
         yield opened
