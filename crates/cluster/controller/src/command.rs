@@ -348,11 +348,20 @@ impl MetadataCommand {
             {
                 FeatureLevel::SCHEMAS
             }
+            Self::ChangeAccounts { changes, .. }
+                if changes.iter().any(AccountChange::has_translated_pattern) =>
+            {
+                FeatureLevel::RABBITMQ_PARITY
+            }
             Self::ChangeAccounts { .. } => FeatureLevel::VIRTUAL_HOSTS,
             Self::SetUser { .. }
             | Self::ChangeAccessRules { .. }
             | Self::ChangeQuota { .. }
             | Self::RevokeCertificates { .. } => FeatureLevel::ACCESS_CONTROL,
+            Self::ChangeHosts { steps, .. } if steps.iter().any(step_came_with_parity) => {
+                FeatureLevel::RABBITMQ_PARITY
+            }
+            Self::ChangeRouting { change, .. } if came_with_parity(change) => FeatureLevel::RABBITMQ_PARITY,
             Self::ChangeHosts { .. } => FeatureLevel::VIRTUAL_HOSTS,
             Self::ChangeRouting { change, .. } if came_with_hosts(change) => FeatureLevel::VIRTUAL_HOSTS,
             Self::ChangeRouting { change, .. } => match change {
@@ -415,6 +424,19 @@ fn came_with_hosts(change: &RoutingChange) -> bool {
         }
         RoutingChange::SetPolicy(policy) => policy.rule.is_some(),
         RoutingChange::DeleteOperatorPolicy { .. } => true,
+        _ => false,
+    }
+}
+
+fn step_came_with_parity(step: &HostStep) -> bool {
+    matches!(&step.change, HostChange::Routing { change, .. } if came_with_parity(change))
+}
+
+/// Returns whether nodes below [`FeatureLevel::RABBITMQ_PARITY`] would reject or misread a change.
+fn came_with_parity(change: &RoutingChange) -> bool {
+    match change {
+        RoutingChange::SetPolicy(policy) => policy.has_translated_pattern(),
+        RoutingChange::DeclareQueue(queue) => !queue.properties.earlier_ttls.is_empty(),
         _ => false,
     }
 }

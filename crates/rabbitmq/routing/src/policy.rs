@@ -139,6 +139,11 @@ impl Policy {
         }
     }
 
+    /// See [`Pattern::is_translated`].
+    pub fn has_translated_pattern(&self) -> bool {
+        self.rule.as_ref().is_some_and(|rule| rule.pattern.is_translated())
+    }
+
     /// Returns a text with which every matching name starts. A dot in it may stand for any character.
     pub(crate) fn prefix(&self) -> &str {
         match &self.rule {
