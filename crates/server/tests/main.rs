@@ -68,6 +68,7 @@ mod ordered_queues;
 mod peer_port;
 mod producer_order;
 mod quarantine;
+mod queue_keeps_messages;
 mod queue_log_loss;
 mod queue_rules;
 mod queue_service;

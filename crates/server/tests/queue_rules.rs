@@ -5,7 +5,9 @@ use highwater_proto::v1::take_messages_request::Message as Wanted;
 
 use crate::support::amqp_client::{AmqpClient, Delivery, with_amqp};
 use crate::support::share_member::{ACCEPT, GROUP as QUEUE, Member, REJECT, RELEASE};
-use crate::support::work_queues::{Queues, Taker, body, create, queues, until_length};
+use crate::support::work_queues::{
+    Queues, Taker, at_least_once, body, create, queues, set_policy, until_length,
+};
 use crate::support::{TestNode, with_kafka};
 
 const FAILED: &str = "failed";
@@ -52,6 +54,10 @@ impl Worker {
     /// Asserts which message comes next, and answers it.
     async fn handle(&mut self, expected: i64, answer: Answer) {
         assert_eq!(self.next().await, expected);
+        self.answer(answer).await;
+    }
+
+    async fn answer(&mut self, answer: Answer) {
         match self {
             Self::Amqp(client, held) => {
                 let delivery = held.take().unwrap();
@@ -91,15 +97,23 @@ struct Scene {
 
 impl Scene {
     async fn new(protocol: Protocol, settings: v1::CreateQueueRequest) -> Self {
+        let mut scene = Self::without_queues(protocol).await;
+        create(&mut scene.queues, FAILED, "").await;
+        let (name, dead_letter_queue) = (QUEUE.to_owned(), FAILED.to_owned());
+        scene
+            .queues
+            .create_queue(v1::CreateQueueRequest { name, dead_letter_queue, ..settings })
+            .await
+            .unwrap();
+        // Also waits until the queue has a leader.
+        until_length(&mut scene.queues, QUEUE, 0, 0).await;
+        scene
+    }
+
+    async fn without_queues(protocol: Protocol) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let node = TestNode::start_in(directory, |config| with_amqp(with_kafka(config))).await;
-        let mut queues = queues(&node).await;
-        create(&mut queues, FAILED, "").await;
-        let (name, dead_letter_queue) = (QUEUE.to_owned(), FAILED.to_owned());
-        queues.create_queue(v1::CreateQueueRequest { name, dead_letter_queue, ..settings }).await.unwrap();
-        // Also waits until the queue has a leader.
-        until_length(&mut queues, QUEUE, 0, 0).await;
-        Self { node, queues, protocol, published: 0 }
+        Self { queues: queues(&node).await, node, protocol, published: 0 }
     }
 
     /// Publishes a message for each priority and time to live. They are numbered from 0.
@@ -199,6 +213,30 @@ async fn the_oldest_message_of_a_full_queue_becomes_a_dead_letter(protocol: Prot
     scene.assert_only_dead_letter(0, "maxlen").await;
 }
 
+async fn a_held_message_follows_a_later_policy_for_dead_letters(protocol: Protocol) {
+    let mut scene = Scene::without_queues(protocol).await;
+    create(&mut scene.queues, QUEUE, "").await;
+    scene.publish(&[PLAIN]).await;
+    let mut worker = scene.worker().await;
+    assert_eq!(worker.next().await, 0);
+    let policy = v1::QueuePolicy { dead_letter_queue: FAILED.to_owned(), ..Default::default() };
+    set_policy(&mut scene.queues, QUEUE, policy).await;
+    worker.answer(Answer::Reject).await;
+    scene.assert_only_dead_letter(0, "rejected").await;
+}
+
+async fn a_dead_letter_with_at_least_once_waits_for_its_route(protocol: Protocol) {
+    let mut scene = Scene::without_queues(protocol).await;
+    AmqpClient::connect(&scene.node).await.declare(QUEUE, at_least_once(FAILED).collect()).await;
+    scene.publish(&[PLAIN, PLAIN]).await;
+    let mut worker = scene.worker().await;
+    worker.handle(0, Answer::Reject).await;
+    worker.handle(1, Answer::Finish).await;
+    until_length(&mut scene.queues, QUEUE, 0, 1).await;
+    create(&mut scene.queues, FAILED, "").await;
+    scene.assert_only_dead_letter(0, "rejected").await;
+}
+
 macro_rules! over_every_protocol {
     ($($scenario:ident,)*) => {$(
         mod $scenario {
@@ -226,6 +264,8 @@ over_every_protocol! {
     a_rejected_message_becomes_a_dead_letter,
     a_message_above_the_delivery_limit_becomes_a_dead_letter,
     a_message_that_expired_behind_another_is_not_delivered,
+    a_held_message_follows_a_later_policy_for_dead_letters,
+    a_dead_letter_with_at_least_once_waits_for_its_route,
     a_higher_priority_comes_first,
     the_oldest_message_of_a_full_queue_becomes_a_dead_letter,
 }

@@ -236,3 +236,17 @@ def test_killing_the_leader_and_the_coordinator_under_load_repeats_and_reorders_
             stuck.basic_ack(held.delivery_tag)
             assert next_message(stuck, "load")[2] == b"second"
             assert drain(stuck, "load") == []
+
+
+@pytest.mark.quick
+def test_a_worker_declares_an_ordered_queue_without_knowing_its_order(broker: Cluster, host: str, channel: Any) -> None:
+    broker.run(f"queue create created --vhost {host} --order-by header:account --delivery-limit 3 --dead-letter-queue failed")
+    channel.queue_declare("created")
+    channel.queue_declare("declared", durable=True, arguments=BY_HEADER)
+    for queue in ["created", "declared"]:
+        channel.queue_declare(queue, durable=True)
+        publish(channel, queue, "a1", "a2", "b1")
+        assert [next_message(channel, queue, auto_ack=False)[2] for _ in range(2)] == [b"a1", b"b1"]
+        for name, value in {"x-order-by": "routing-key", "x-delivery-limit": 4}.items():
+            with pytest.raises(pika.exceptions.ChannelClosedByBroker, match="406"):
+                channel.connection.channel().queue_declare(queue, durable=True, arguments={name: value})

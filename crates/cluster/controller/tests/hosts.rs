@@ -7,6 +7,7 @@ use highwater_routing::{
     ApplyTo, Argument, Arguments, Binding, Destination, ExchangeProperties, HostChange, HostId, HostSettings,
     Policy, PolicyKind, PolicySettings, Queue, QueueProperties, QueueType, RoutingChange,
 };
+use highwater_types::TimestampMs;
 use highwater_types::limits::POLICIES_MAX_IN_UPGRADE;
 
 use crate::golden::cluster_at;
@@ -284,4 +285,35 @@ fn during_an_upgrade_only_what_older_nodes_accept_is_accepted() {
             number < POLICIES_MAX_IN_UPGRADE
         );
     }
+}
+
+/// A queue whose policy gets these definitions at the times 1, 2 and so on.
+pub(crate) fn changing_policy(level: u32, definitions: &[&str]) -> Vec<MetadataCommand> {
+    let mut commands = cluster_at(FeatureLevel(level));
+    commands.push(command(&[queue("/", 1, "jobs", "x-message-ttl=900")]));
+    commands.extend((1..).zip(definitions).map(|(at, definition)| MetadataCommand::ChangeHosts {
+        steps: steps(&[policy("/", PolicyKind::Regular, definition)]),
+        at: TimestampMs(at),
+    }));
+    commands
+}
+
+#[test]
+fn a_message_keeps_the_time_to_live_of_its_arrival_once_all_nodes_can_remember_it() {
+    let ttls_by_arrival = |level, definitions: &[&str]| {
+        let mut state = MetadataState::default();
+        changing_policy(level, definitions).iter().for_each(|command| _ = state.apply(command).result.unwrap());
+        let restored = MetadataState::restore(&state.snapshot()).unwrap();
+        let queue = restored.image().hosts().queue_of_topic(topic_id(1)).unwrap();
+        assert!(queue.properties.earlier_ttls.len() <= 16);
+        let arrivals = (1..).map(TimestampMs).take(definitions.len() + 1);
+        arrivals.map(|arrival| queue.message_ttl_ms_at(arrival).unwrap()).collect::<Vec<_>>()
+    };
+    let definitions = ["message-ttl=50", "message-ttl=70", "max-length=1", "message-ttl=5"];
+    assert_eq!(ttls_by_arrival(20, &definitions), [900, 50, 70, 900, 5]);
+    assert_eq!(ttls_by_arrival(19, &definitions), [5; 5]);
+
+    let often = ttls_by_arrival(20, &["message-ttl=50", "message-ttl=5"].repeat(20));
+    assert_eq!(often[..25], [900; 25], "forgotten periods let nothing expire early");
+    assert_eq!(often[25..], [50, 5].repeat(8));
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use highwater_amqp_wire::Value;
 use highwater_harness::{eventually_some, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
@@ -30,6 +31,24 @@ pub(crate) async fn create(
     let (name, dead_letter_queue) = (name.to_owned(), dead_letter_queue.to_owned());
     let request = v1::CreateQueueRequest { name, dead_letter_queue, ..Default::default() };
     soon("the queue exists", queues.create_queue(request)).await.expect("created").into_inner()
+}
+
+/// Returns the arguments of a queue that keeps its dead letters until the queue `target` exists.
+pub(crate) fn at_least_once(target: &str) -> impl Iterator<Item = (&str, Value<'_>)> {
+    let arguments = [
+        ("x-queue-type", "quorum"),
+        ("x-overflow", "reject-publish"),
+        ("x-dead-letter-strategy", "at-least-once"),
+        ("x-dead-letter-exchange", ""),
+        ("x-dead-letter-routing-key", target),
+    ];
+    arguments.into_iter().map(|(name, text)| (name, Value::LongString(text.as_bytes())))
+}
+
+/// Sets a policy for one queue.
+pub(crate) async fn set_policy(queues: &mut Queues, queue: &str, settings: v1::QueuePolicy) {
+    let policy = Some(v1::QueuePolicy { name: queue.to_owned(), queues: queue.to_owned(), ..settings });
+    queues.set_policy(v1::SetPolicyRequest { policy }).await.expect("the policy is set");
 }
 
 pub(crate) async fn put(queues: &mut Queues, queue: &str, bodies: &[&str]) {
