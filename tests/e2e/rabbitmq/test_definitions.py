@@ -191,7 +191,9 @@ def test_users_keep_their_passwords_and_their_names(guarded, connect):
         {"name": "no-hash", "password_hash": ""},
     ]
     permissions = [permission("/", user["name"]) for user in users]
-    report = load(guarded, {"users": [user | {"tags": ""} for user in users], "permissions": permissions})
+    definitions = {"users": [user | {"tags": ""} for user in users], "permissions": permissions}
+    report = load(guarded, definitions)
+    assert changes(load(guarded, definitions)) == 0
     assert_each_is_named(report["notes"], "call it 'rabbitmq-admin'")
     for user in ["admin", "rabbitmq-admin", "from-3.5", "long-hash"]:
         connect(guarded, "/", user)

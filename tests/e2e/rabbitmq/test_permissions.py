@@ -355,17 +355,22 @@ def test_an_administrator_manages_accounts_but_no_user_with_rules(node):
     assert node.api(restricted).send("PUT", "/users/second", json={"password": "mine", "tags": ""}).status_code == 401
 
 
-def test_an_account_named_admin_keeps_its_name_for_rabbitmqs_programs(node, shop, connect):
-    api = node.api(node.account(shop, "admin"))
-    node.run("rabbitmq user set admin --tags administrator")
+@pytest.mark.parametrize("earlier, given", [("rabbitmq-admin", "admin"), ("admin", "rabbitmq-admin")])
+def test_an_account_named_admin_keeps_its_name_for_rabbitmqs_programs(node, shop, connect, earlier, given):
+    node.account(shop, earlier)
+    api = node.api(node.account(shop, given))
+    for name in [given, earlier]:
+        node.run("rabbitmq user set", name, "--tags=administrator")
     api.put(path("topic-permissions", shop, "admin"), exchange="amq.topic", write="^{username}$", read="")
     for name in ["admin", "rabbitmq-admin"]:
         confirming(connect(node, shop, name)).basic_publish("amq.topic", "admin", b"", pika.BasicProperties(user_id=name))
         assert node.api(name).get("/whoami")["name"] == api.get(path("users", name))["name"] == name
         assert {permission["user"] for permission in api.get(path("users", name, "permissions"))} == {name}
-    assert {opened["user"] for opened in api.get("/connections/username/admin")} == {"admin"}
+    assert {opened["user"] for opened in api.get("/connections/username/admin")} == {given}
     for users in [api.get("/users"), api.get("/definitions")["users"]]:
-        assert [user["name"] for user in users if "admin" in user["name"]] == ["admin"]
+        assert [user["name"] for user in users if "admin" in user["name"]] == [given]
+    for permissions in [api.get("/permissions"), api.get("/definitions")["topic_permissions"]]:
+        assert {permission["user"] for permission in permissions if "admin" in permission["user"]} == {given}
     node.admin.delete("/users/admin")
     cannot_connect("403", node, shop, "admin")
 

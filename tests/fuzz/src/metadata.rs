@@ -43,7 +43,7 @@ pub fn command_seeds() -> Vec<Vec<u8>> {
     let user = MetadataCommand::SetUser { name: "billing".to_owned(), credentials: vec![credential] };
     let password = PasswordChange::Set(PasswordHash::new(HashAlgorithm::Md5, "password", [1; 4]).into());
     let edits = [
-        AccountEdit::Put { password, tags: vec!["management".to_owned()] },
+        AccountEdit::Put { password, tags: vec!["management".to_owned()], is_named_admin: false },
         AccountEdit::SetPermissions { host: "/".into(), permissions: Permissions::new("", "^jobs", ".*").ok() },
     ];
     let changes = edits.map(|edit| AccountChange { user: "clerk".to_owned(), edit }).to_vec();

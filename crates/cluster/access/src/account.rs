@@ -14,6 +14,8 @@ pub struct Account {
     pub password: Option<AccountPassword>,
     /// Includes those without a meaning here.
     pub tags: Vec<String>,
+    /// Whether it was last stored under the name [`ADMIN`]; see [`Account::stored_name`]. No right may depend on this.
+    pub is_named_admin: bool,
     /// Counted on each node.
     pub limits: AccountLimits,
     /// The account can open only these hosts.
@@ -60,11 +62,6 @@ impl Account {
     /// Rules, quotas, forwarded calls, stored messages and older nodes therefore cannot confuse the two users.
     pub fn stored_name(user: &str) -> &str {
         if user == ADMIN { IMPORTED_ADMIN } else { user }
-    }
-
-    /// Reverses [`Account::stored_name`] for RabbitMQ's tools. No right may depend on the result.
-    pub fn shown_name(user: &str) -> &str {
-        if user == IMPORTED_ADMIN { ADMIN } else { user }
     }
 
     /// Returns whether the password of an account works from an address by default. Everybody knows that of [`GUEST`].

@@ -28,6 +28,8 @@ pub enum AccountEdit {
         password: PasswordChange,
         /// Replaces all tags.
         tags: Vec<String>,
+        /// Replaces [`Account::is_named_admin`].
+        is_named_admin: bool,
     },
     /// Deletes the account with its permissions, if it exists.
     Delete,
@@ -137,9 +139,10 @@ pub enum AccountError {
 }
 
 impl AccountChange {
-    /// See [`highwater_routing::Pattern::is_translated`].
-    pub fn has_translated_pattern(&self) -> bool {
+    /// Returns whether nodes below the feature level `RABBITMQ_PARITY` would reject or misread the change.
+    pub fn came_with_parity(&self) -> bool {
         match &self.edit {
+            AccountEdit::Put { is_named_admin, .. } => *is_named_admin,
             AccountEdit::SetPermissions {
                 permissions: Some(Permissions { configure, write, read }), ..
             } => configure.is_translated() || write.is_translated() || read.is_translated(),
@@ -166,12 +169,13 @@ impl AccountChange {
         let (is_new, mut account) = (before.is_none(), before.unwrap_or_default());
         match self.edit.clone() {
             AccountEdit::Delete => return Ok(None),
-            AccountEdit::Put { password, tags } => {
+            AccountEdit::Put { password, tags, is_named_admin } => {
                 if tags.len() > TAGS_MAX {
                     return Err(AccountError::TooMany { what: "tags for a user", max: TAGS_MAX });
                 }
                 tags.iter().try_for_each(|tag| check_text("a tag", tag))?;
                 (account.password, account.tags) = (password.applied_to(account.password), tags);
+                account.is_named_admin = is_named_admin;
             }
             _ if is_new => return Err(AccountError::UnknownUser { user: self.user.clone() }),
             AccountEdit::SetLimits(limits) => account.limits = limits,

@@ -348,9 +348,7 @@ impl MetadataCommand {
             {
                 FeatureLevel::SCHEMAS
             }
-            Self::ChangeAccounts { changes, .. }
-                if changes.iter().any(AccountChange::has_translated_pattern) =>
-            {
+            Self::ChangeAccounts { changes, .. } if changes.iter().any(AccountChange::came_with_parity) => {
                 FeatureLevel::RABBITMQ_PARITY
             }
             Self::ChangeAccounts { .. } => FeatureLevel::VIRTUAL_HOSTS,

@@ -24,6 +24,7 @@ fn put(password: &str) -> AccountEdit {
     let hash = PasswordHash::new(HashAlgorithm::Md5, password, *b"salt");
     AccountEdit::Put {
         password: PasswordChange::Set(AccountPassword { hash, scram: scram() }),
+        is_named_admin: false,
         tags: vec!["own".into()],
     }
 }
@@ -65,14 +66,18 @@ fn every_change_survives_its_encoding_a_repetition_and_a_snapshot() {
         permit("/"),
         topics(TopicPermissions::new("ada", &host, "^{username}", "").ok()),
         AccountEdit::SetLimits(AccountLimits { connections_max: Some(0), channels_max: None }),
-        AccountEdit::Put { password: PasswordChange::Keep, tags: Vec::new() },
-        AccountEdit::Put { password: PasswordChange::Remove, tags: Vec::new() },
+        AccountEdit::Put { password: PasswordChange::Keep, tags: Vec::new(), is_named_admin: true },
+        AccountEdit::Put { password: PasswordChange::Remove, tags: Vec::new(), is_named_admin: false },
         topics(None),
         AccountEdit::SetPermissions { host: host.clone(), permissions: None },
         AccountEdit::Delete,
     ] {
+        let level = match edit {
+            AccountEdit::Put { is_named_admin: true, .. } => FeatureLevel::RABBITMQ_PARITY,
+            _ => FeatureLevel::VIRTUAL_HOSTS,
+        };
         let (command, before) = (change("ada", edit, Administrator), state.image().version());
-        assert_eq!(command.feature_level(), FeatureLevel::VIRTUAL_HOSTS);
+        assert_eq!(command.feature_level(), level);
         assert_eq!(MetadataCommand::decode(&command.encode()).unwrap(), command);
         accept(&mut state, &command);
         assert!(state.image().version() > before, "{command:?} has an effect");
@@ -101,7 +106,8 @@ fn no_new_account_takes_over_a_name_with_rules_a_password_or_certificates() {
             assert!(matches!(refuse(&mut state, &change(user, put("mine"), by)), MetadataError::Account(_)));
         }
     }
-    let without_password = AccountEdit::Put { password: PasswordChange::Remove, tags: Vec::new() };
+    let without_password =
+        AccountEdit::Put { password: PasswordChange::Remove, tags: Vec::new(), is_named_admin: false };
     accept(&mut state, &change("ruled", without_password, Cluster));
     refuse(&mut state, &change("ruled", put("mine"), Cluster));
 }

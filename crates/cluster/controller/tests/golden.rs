@@ -333,7 +333,7 @@ fn level_19() -> Vec<MetadataCommand> {
     let password = PasswordChange::Set(PasswordHash::new(HashAlgorithm::Sha512, "secret", [1; 4]).into());
     let permissions = Some(TopicPermissions::new("ada", &"shop".into(), "^{username}", ".*").unwrap());
     let edits = [
-        AccountEdit::Put { password, tags: vec!["management".into()] },
+        AccountEdit::Put { password, tags: vec!["management".into()], is_named_admin: false },
         AccountEdit::SetLimits(AccountLimits { connections_max: Some(1), channels_max: Some(2) }),
         AccountEdit::SetPermissions { host: "shop".into(), permissions: Permissions::new("", "^a", "b").ok() },
         AccountEdit::SetTopicPermissions { host: "shop".into(), exchange: "amq.topic".into(), permissions },

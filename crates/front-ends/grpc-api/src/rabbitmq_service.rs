@@ -78,8 +78,12 @@ impl RabbitMqService for Api {
     ) -> Result<Response<v1::SetDefinitionResponse>, Status> {
         let (session, request) = self.managing(request);
         let kind = kind(&request.kind)?;
-        let object =
+        let mut object =
             Object::parse(kind, request.definition.as_bytes()).map_err(|problems| failed(problems.into()))?;
+        // This service lists stored names. Sending one back with an edit must not rename the account.
+        if let Object::User(user) = &mut object {
+            user.is_named_admin = user.is_named_admin.filter(|is_named| *is_named);
+        }
         let is_new = session.put(object).await.map_err(failed)?;
         Ok(Response::new(v1::SetDefinitionResponse { is_new }))
     }

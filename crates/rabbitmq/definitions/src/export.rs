@@ -24,7 +24,12 @@ pub struct Export {
 
 impl Export {
     /// Writes objects of `hosts`. The file for `only` one host does not name it in its entries.
-    pub fn new(objects: &[Object], hosts: &VirtualHosts, only: Option<&HostName>) -> Self {
+    pub fn new(
+        objects: &[Object],
+        hosts: &VirtualHosts,
+        records: &AccessRecords,
+        only: Option<&HostName>,
+    ) -> Self {
         let definitions = json!({ "rabbit_version": FORMAT_VERSION, "rabbitmq_version": FORMAT_VERSION });
         let mut export = Self { definitions, notes: Vec::new() };
         for kind in Kind::ALL.into_iter().filter(|kind| only.is_none() || kind.is_in_host_file()) {
@@ -36,7 +41,7 @@ impl Export {
         }
         for object in objects {
             let key = object.key();
-            let Some(mut entry) = export.entry(object, &key, hosts) else { continue };
+            let Some(mut entry) = export.entry(object, &key, hosts, records) else { continue };
             if only.is_some() {
                 remove(&mut entry, &|field| field == "vhost");
             }
@@ -68,14 +73,20 @@ impl Export {
     }
 
     /// Returns `None` for the objects that always exist, or that end with a connection.
-    fn entry(&mut self, object: &Object, key: &Key, hosts: &VirtualHosts) -> Option<Value> {
+    fn entry(
+        &mut self,
+        object: &Object,
+        key: &Key,
+        hosts: &VirtualHosts,
+        records: &AccessRecords,
+    ) -> Option<Value> {
         let routing = &hosts.get(&key.host)?.routing;
         let lasting = |name: &str| {
             routing.queue(name).filter(|queue| {
                 queue.properties.exclusive_to.is_none() && !name.starts_with(Queue::GENERATED_PREFIX)
             })
         };
-        let mut entry = object.to_rabbitmq_json();
+        let mut entry = object.to_json_as(records.shown_name(&key.name));
         match object {
             Object::Host(_) => {
                 _ = remove(&mut entry, &|field| !["name", "description", "tags", "metadata"].contains(&field))

@@ -57,6 +57,8 @@ pub struct HostLimits {
 pub struct User {
     /// The name for logins.
     pub name: String,
+    /// Whether the name was given as `admin`. `None` keeps the current value.
+    pub is_named_admin: Option<bool>,
     /// What happens to the stored password.
     pub password: PasswordChange,
     /// Hashing needs randomness, so the caller turns this into `password` before it plans.

@@ -155,7 +155,7 @@ impl Plan {
         self.change_hosts(HostChange::Set { name, settings }, outcome)
     }
 
-    fn user(&mut self, User { name, password, tags, limits, .. }: User) -> Planned {
+    fn user(&mut self, User { name, is_named_admin, password, tags, limits, .. }: User) -> Planned {
         // An export has only the hash. Importing it must not take the credentials for SCRAM away.
         let known = self.access.account_password(&name).map(|known| &known.hash);
         let password = match password {
@@ -164,7 +164,10 @@ impl Plan {
             }
             other => other,
         };
-        let mut edits = vec![AccountEdit::Put { password, tags }];
+        let account = self.access.accounts.get(&name);
+        let is_named_admin =
+            is_named_admin.unwrap_or_else(|| account.is_some_and(|known| known.is_named_admin));
+        let mut edits = vec![AccountEdit::Put { password, tags, is_named_admin }];
         edits.extend(limits.map(AccountEdit::SetLimits));
         self.change_account(&name, edits, self.access.accounts.contains_key(&name))
     }

@@ -24,7 +24,7 @@ pub(crate) async fn selected(call: &Call, role: Role) -> Outcome<Vec<AmqpConnect
     let mut connections = call.api.monitor.amqp_connections().await?;
     connections.retain(|connection| {
         host.is_none_or(|host| host == connection.virtual_host)
-            && user.is_none_or(|user| Account::shown_name(user) == Account::shown_name(&connection.user))
+            && user.is_none_or(|user| Account::stored_name(user) == Account::stored_name(&connection.user))
             && name.is_none_or(|name| name == connection.name)
     });
     let owner = match name {
@@ -44,11 +44,11 @@ pub(crate) async fn list(call: &Call) -> Outcome {
     let connections = selected(call, Role::Monitoring).await?;
     let names = connections.iter().map(|connection| connection.name.as_str()).collect();
     let listing = Listing::choose(&call.query, names).await?;
-    listing.print(listing.chosen.len(), &|index| Ok(describe(&connections[listing.chosen[index]]))).await
+    listing.print(listing.chosen.len(), &|index| Ok(describe(call, &connections[listing.chosen[index]]))).await
 }
 
 pub(crate) async fn get(call: &Call) -> Outcome {
-    call.show(describe(selected(call, Role::Monitoring).await?.first().ok_or_else(Reply::not_found)?))
+    call.show(describe(call, selected(call, Role::Monitoring).await?.first().ok_or_else(Reply::not_found)?))
 }
 
 pub(crate) async fn close(call: &Call) -> Outcome {
@@ -63,8 +63,9 @@ pub(crate) async fn close(call: &Call) -> Outcome {
 
 pub(crate) async fn channels(call: &Call) -> Outcome {
     let connections = selected(call, Role::Monitoring).await?;
-    let channels =
-        channels_of(&connections).map(|(connection, channel)| describe_channel(connection, channel)).collect();
+    let channels = channels_of(&connections)
+        .map(|(connection, channel)| describe_channel(call, connection, channel))
+        .collect();
     listing::respond(&call.query, channels).await
 }
 
@@ -73,8 +74,9 @@ pub(crate) async fn channel(call: &Call) -> Outcome {
     let found = channels_of(&connections)
         .find(|(connection, channel)| channel_name(connection, channel) == call.name());
     let (connection, channel) = found.ok_or_else(Reply::not_found)?;
-    let mut json = describe_channel(connection, channel);
-    let consumers = channel.consumers.iter().map(|consumer| describe_consumer(connection, channel, consumer));
+    let mut json = describe_channel(call, connection, channel);
+    let consumers =
+        channel.consumers.iter().map(|consumer| describe_consumer(call, connection, channel, consumer));
     json["consumer_details"] = consumers.collect::<Outcome<Value>>()?;
     call.show(json)
 }
@@ -95,7 +97,7 @@ pub(crate) async fn consumers_of(call: &Call, queue: Option<&str>) -> Outcome<Ve
             if queue.is_none_or(|queue| queue == consumer.queue)
                 && call.queues_in(host).lists_queue(&consumer.queue)
             {
-                found.push(describe_consumer(connection, channel, consumer)?);
+                found.push(describe_consumer(call, connection, channel, consumer)?);
             }
         }
     }
@@ -110,12 +112,12 @@ pub(crate) fn channels_of(
         .flat_map(|connection| connection.channels.iter().map(move |channel| (connection, channel)))
 }
 
-fn describe(connection: &AmqpConnection) -> Value {
+fn describe(call: &Call, connection: &AmqpConnection) -> Value {
     json!({
         "name": connection.name,
         "node": node_name(NodeId(connection.node_id)),
         "vhost": connection.virtual_host,
-        "user": Account::shown_name(&connection.user),
+        "user": call.management.shown_name(&connection.user),
         "auth_mechanism": connection.mechanism,
         "type": "network",
         "protocol": "AMQP 0-9-1",
@@ -135,13 +137,13 @@ fn describe(connection: &AmqpConnection) -> Value {
     })
 }
 
-fn describe_channel(connection: &AmqpConnection, channel: &AmqpChannel) -> Value {
+fn describe_channel(call: &Call, connection: &AmqpConnection, channel: &AmqpChannel) -> Value {
     json!({
         "name": channel_name(connection, channel),
         "number": channel.number,
         "node": node_name(NodeId(connection.node_id)),
         "vhost": connection.virtual_host,
-        "user": Account::shown_name(&connection.user),
+        "user": call.management.shown_name(&connection.user),
         "state": "running",
         "confirm": channel.confirms,
         "transactional": channel.is_transactional,
@@ -159,6 +161,7 @@ fn describe_channel(connection: &AmqpConnection, channel: &AmqpChannel) -> Value
 }
 
 fn describe_consumer(
+    call: &Call,
     connection: &AmqpConnection,
     channel: &AmqpChannel,
     consumer: &AmqpConsumer,
@@ -187,7 +190,7 @@ fn describe_consumer(
             "number": channel.number,
             "connection_name": connection.name,
             "node": node_name(NodeId(connection.node_id)),
-            "user": Account::shown_name(&connection.user),
+            "user": call.management.shown_name(&connection.user),
             "peer_host": connection.peer_host,
             "peer_port": connection.peer_port,
         },

@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use highwater_access::{Account, IMPORTED_ADMIN};
+use highwater_access::Account;
 use highwater_definitions::{Key, Kind, Object};
 use highwater_management::ManagementError;
 use highwater_routing::HostName;
@@ -76,7 +76,7 @@ pub(crate) async fn delete_users(call: &Call) -> Outcome {
     let names = names.ok_or_else(|| Reply::bad_request("the body needs a list of names in 'users'"))?;
     for user in call.management.list(Kind::User, None).await? {
         let key = user.key();
-        if names.contains(key.name.as_str()) || names.contains(Account::shown_name(&key.name)) {
+        if names.contains(key.name.as_str()) || names.contains(call.management.shown_name(&key.name)) {
             match call.management.delete(&key).await {
                 Err(ManagementError::NotFound(_)) => {}
                 deleted => deleted?,
@@ -141,10 +141,9 @@ async fn selected(call: &Call, kind: Kind) -> Outcome<Vec<Value>> {
 
 /// Calls a user as the path does. Terraform would replace a user that it reads back under another name.
 fn describe(call: &Call, object: &Object) -> Value {
-    match call.variable("user").unwrap_or(call.name()) {
-        IMPORTED_ADMIN => object.to_json(),
-        _ => object.to_rabbitmq_json(),
-    }
+    let (asked, stored) = (call.variable("user").unwrap_or(call.name()), object.key().name);
+    let shown = if Account::stored_name(asked) == stored { asked } else { call.management.shown_name(&stored) };
+    object.to_json_as(shown)
 }
 
 fn key(call: &Call, kind: Kind) -> Key {

@@ -97,7 +97,7 @@ impl ManagementSession {
         self.check_kind(&key)?;
         let mut access = (AccessRecords::default(), Authority::Administrator);
         if matches!(key.kind, Kind::User | Kind::Permission | Kind::TopicPermission) {
-            self.hash_password(&mut object).await?;
+            self.prepare_user(&mut object).await?;
             // Only the cluster's own verdict tells a protected user from a bad request.
             access = (AccessRecords::clone(&self.broker.cluster().access()), Authority::Cluster);
         } else if key.kind.is_in_host_file()
@@ -144,10 +144,13 @@ impl ManagementSession {
         })
     }
 
-    pub(crate) async fn hash_password(&self, object: &mut Object) -> Result<(), BrokerError> {
-        if let Object::User(user) = object
-            && let Some((password, algorithm)) = user.plain_password.take()
-        {
+    /// Hashes a plain password, and leaves out what the cluster cannot store yet.
+    pub(crate) async fn prepare_user(&self, object: &mut Object) -> Result<(), BrokerError> {
+        let Object::User(user) = object else { return Ok(()) };
+        if !self.broker.cluster().can_name_admin() {
+            user.is_named_admin = Some(false);
+        }
+        if let Some((password, algorithm)) = user.plain_password.take() {
             user.password =
                 PasswordChange::Set(self.session.account_password(&user.name, password, algorithm).await?);
         }

@@ -27,7 +27,7 @@ impl ManagementSession {
             }
             let mut file = in_place(|| DefinitionsFile::read(file, options));
             for object in &mut file.objects {
-                self.hash_password(object).await?;
+                self.prepare_user(object).await?;
             }
             let (access, authority) = self.session.accounts()?;
             let mut plan = Plan::new(

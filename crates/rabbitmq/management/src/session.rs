@@ -86,6 +86,11 @@ impl ManagementSession {
         name.as_str().map(str::to_owned)
     }
 
+    /// See [`highwater_broker::AccessRecords::shown_name`].
+    pub fn shown_name<'a>(&self, user: &'a str) -> &'a str {
+        self.broker.cluster().access().shown_name(user)
+    }
+
     /// Like [`Self::known_hosts`], but fails instead of returning an old state.
     pub fn hosts(&self) -> Answer<'_, Vec<Arc<VirtualHost>>> {
         Box::pin(async move {
@@ -135,7 +140,8 @@ impl ManagementSession {
             for kind in Kind::ALL.into_iter().filter(|kind| host.is_none() || kind.is_in_host_file()) {
                 objects.extend(self.objects(kind, &hosts)?);
             }
-            let mut export = Export::new(&objects, &self.broker.queues().hosts(), host);
+            let mut export =
+                Export::new(&objects, &self.broker.queues().hosts(), &self.broker.cluster().access(), host);
             if host.is_none() {
                 let (records, authority) = self.session.accounts()?;
                 export.note_missing_passwords(&records, authority);
@@ -241,6 +247,7 @@ impl ManagementSession {
                 let hash = records.shown_password(user, authority).cloned();
                 objects.push(Object::User(User {
                     name: user.clone(),
+                    is_named_admin: None,
                     password: hash.map_or(PasswordChange::Keep, |hash| PasswordChange::Set(hash.into())),
                     plain_password: None,
                     tags: account.tags.clone(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use highwater_access::{AccessRule, AccountChange, Authority, Quota, QuotaEntity, ScramCredential};
-use highwater_controller::{AccessRecords, MetadataCommand};
+use highwater_controller::{AccessRecords, FeatureLevel, MetadataCommand};
 use highwater_types::{ErrorCode, NodeId, TimestampMs};
 
 use super::Cluster;
@@ -116,6 +116,11 @@ impl Cluster {
     pub async fn set_user(&self, name: &str, credentials: Vec<ScramCredential>) -> Result<u64, BrokerError> {
         let command = MetadataCommand::SetUser { name: name.to_owned(), credentials };
         Ok(self.propose(&command).await?.version.0)
+    }
+
+    /// Returns whether all nodes keep [`highwater_access::Account::is_named_admin`].
+    pub fn can_name_admin(&self) -> bool {
+        self.image().has_level(FeatureLevel::RABBITMQ_PARITY)
     }
 
     /// Changes RabbitMQ's accounts in order. On return, all reachable nodes know the changes.

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_access::{
-    Account, AccountChange, AccountError, AccountPassword, Authority, PasswordHash, Permission, SharedMap,
+    ADMIN, Account, AccountChange, AccountError, AccountPassword, Authority, PasswordHash, Permission,
+    SharedMap,
 };
 use highwater_routing::HostName;
 use highwater_types::Gather as _;
@@ -84,6 +85,11 @@ impl AccessRecords {
         }
     }
 
+    /// Returns the name under which RabbitMQ's tools see a user. No right may depend on the result.
+    pub fn shown_name<'a>(&self, user: &'a str) -> &'a str {
+        if self.accounts.get(user).is_some_and(|account| account.is_named_admin) { ADMIN } else { user }
+    }
+
     /// Returns the accounts after a restore, in which the current ones take precedence. A password is dropped if the
     /// other side has a user of that name, whose rules it would open.
     pub(crate) fn accounts_merged_with(&self, saved: &Self) -> SharedMap<String, Arc<Account>> {
@@ -92,6 +98,7 @@ impl AccessRecords {
         for (user, current) in self.accounts.iter() {
             let account = Arc::make_mut(merged.entry(user.clone()).or_default());
             (account.tags, account.limits) = (current.tags.clone(), current.limits);
+            account.is_named_admin = current.is_named_admin;
             account.permissions.extend(current.permissions.clone());
             for (host, permissions) in current.topic_permissions.clone() {
                 account.topic_permissions.entry(host).or_default().extend(permissions);

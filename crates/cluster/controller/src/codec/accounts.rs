@@ -31,9 +31,11 @@ pub(super) fn read_command(
 pub(super) fn write_accounts(accounts: &Accounts) -> Vec<wire::AccountChange> {
     let mut changes = Vec::new();
     for (user, account) in accounts.iter() {
-        let Account { password, tags, limits, permissions, topic_permissions } = Account::clone(account);
+        let Account { password, tags, is_named_admin, limits, permissions, topic_permissions } =
+            Account::clone(account);
         let mut write = |edit| changes.push(write_change(user, &edit));
-        write(AccountEdit::Put { password: password.map_or(PasswordChange::Keep, PasswordChange::Set), tags });
+        let password = password.map_or(PasswordChange::Keep, PasswordChange::Set);
+        write(AccountEdit::Put { password, tags, is_named_admin });
         write(AccountEdit::SetLimits(limits));
         for (host, permissions) in permissions {
             write(AccountEdit::SetPermissions { host, permissions: Some(permissions) });
@@ -72,7 +74,7 @@ fn write_change(user: &str, edit: &AccountEdit) -> wire::AccountChange {
         wire::AccountEdit::Permissions(wire::Permissions { host: host.as_str().to_owned(), exchange, patterns })
     };
     let edit = match edit {
-        AccountEdit::Put { password, tags } => {
+        AccountEdit::Put { password, tags, is_named_admin } => {
             let (hash, algorithm, scram) = match password {
                 PasswordChange::Keep => (None, "", Vec::new()),
                 PasswordChange::Remove => (Some(String::new()), "", Vec::new()),
@@ -85,6 +87,7 @@ fn write_change(user: &str, edit: &AccountEdit) -> wire::AccountChange {
                 hash,
                 algorithm: algorithm.to_owned(),
                 scram,
+                is_named_admin: *is_named_admin,
             })
         }
         AccountEdit::Delete => wire::AccountEdit::Delete(()),
@@ -122,7 +125,7 @@ fn read_change(reader: Reader, change: wire::AccountChange) -> Result<AccountCha
                     PasswordChange::Set(AccountPassword { hash, scram })
                 }
             };
-            AccountEdit::Put { password, tags: put.tags }
+            AccountEdit::Put { password, tags: put.tags, is_named_admin: put.is_named_admin }
         }
         wire::AccountEdit::Delete(()) => AccountEdit::Delete,
         wire::AccountEdit::Limits(wire::AccountLimits { connections_max, channels_max }) => {

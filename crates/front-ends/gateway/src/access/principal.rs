@@ -1,6 +1,6 @@
 //! Identity of a client, and the lifetime of its login.
 
-use highwater_access::{ADMIN, Account, ScramCredential, ScramExchange, TokenUser};
+use highwater_access::{ADMIN, ScramCredential, ScramExchange, TokenUser};
 use highwater_broker::{AccessRecords, Broker};
 use highwater_types::TimestampMs;
 
@@ -40,7 +40,7 @@ pub struct CertificateLogin {
 pub struct PasswordLogin {
     /// Name of the user.
     pub user: String,
-    /// Whether the client has sent another name; see [`Account::stored_name`].
+    /// Whether the client has sent another name; see [`highwater_access::Account::stored_name`].
     pub(super) is_renamed: bool,
     pub(super) credential: Credential,
 }
@@ -75,7 +75,7 @@ impl Principal {
     /// Returns the name under which the client knows its user. No right may depend on it.
     pub fn login_name(&self) -> Option<&str> {
         match self {
-            Self::PasswordUser(login) if login.is_renamed => Some(Account::shown_name(&login.user)),
+            Self::PasswordUser(login) if login.is_renamed => Some(ADMIN),
             other => other.claimed_user(),
         }
     }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use highwater_access::{
-    Account, AccountLimits, HashAlgorithm, PasswordChange, PasswordHash, Permissions, TopicPermissions,
+    ADMIN, Account, AccountLimits, HashAlgorithm, PasswordChange, PasswordHash, Permissions, TopicPermissions,
 };
 use highwater_routing::{
     ApplyTo, Binding, Destination, ExchangeProperties, Pattern, Policy, PolicyKind, QueueType, RoutingError,
@@ -97,7 +97,7 @@ fn host_limits(fields: &mut Fields<'_>, name: &str) -> Option<HostLimits> {
 }
 
 fn user(fields: &mut Fields<'_>) -> Object {
-    let name = Account::stored_name(fields.text("name")).to_owned();
+    let given_name = fields.text("name");
     let algorithm = fields.word(
         "hashing_algorithm",
         HashAlgorithm::from_name,
@@ -120,7 +120,8 @@ fn user(fields: &mut Fields<'_>) -> Object {
         AccountLimits { connections_max, channels_max }
     });
     Object::User(User {
-        name,
+        name: Account::stored_name(given_name).to_owned(),
+        is_named_admin: Some(given_name == ADMIN),
         password: hash.map_or(PasswordChange::Remove, |hash| PasswordChange::Set(hash.into())),
         plain_password: plain.map(|plain| (plain.to_owned(), algorithm.unwrap_or_default())),
         tags: fields.tags(),

@@ -1,6 +1,6 @@
 //! Writes an object as JSON, with only fields that RabbitMQ has.
 
-use highwater_access::{Account, HashAlgorithm, PasswordChange, TopicPermissions};
+use highwater_access::{HashAlgorithm, PasswordChange, TopicPermissions};
 use highwater_routing::{Binding, Destination, Exchange, HostName, Queue};
 use serde_json::{Value, json};
 
@@ -43,14 +43,13 @@ impl Object {
         }
     }
 
-    /// Like [`Object::to_json`], but a user has its [`Account::shown_name`].
-    pub fn to_rabbitmq_json(&self) -> Value {
+    /// Like [`Object::to_json`], but calls the user `shown`, if the object has one.
+    pub fn to_json_as(&self, shown: &str) -> Value {
         let mut json = self.to_json();
         match self {
-            Self::User(user) => json["name"] = Account::shown_name(&user.name).into(),
-            Self::Permission { user, .. } => json["user"] = Account::shown_name(user).into(),
+            Self::User(_) => json["name"] = shown.into(),
+            Self::Permission { .. } => json["user"] = shown.into(),
             Self::TopicPermission { user, permissions, .. } => {
-                let shown = Account::shown_name(user);
                 json["user"] = shown.into();
                 json["write"] = TopicPermissions::renamed(permissions.write(), user, shown).into();
                 json["read"] = TopicPermissions::renamed(permissions.read(), user, shown).into();

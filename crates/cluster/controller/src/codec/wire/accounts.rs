@@ -43,6 +43,9 @@ pub(in crate::codec) struct PutAccount {
     pub(in crate::codec) algorithm: String,
     #[prost(message, repeated, tag = "4")]
     pub(in crate::codec) scram: Vec<Credential>,
+    /// Added in feature level 20.
+    #[prost(bool, tag = "5")]
+    pub(in crate::codec) is_named_admin: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
