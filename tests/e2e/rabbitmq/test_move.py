@@ -177,9 +177,11 @@ def test_a_stream_that_ends_with_a_stored_offset_is_copied_to_its_last_message(b
         relay.source, relay.due, relay.daemon_threads = ("127.0.0.1", source.ports["amqp"][0]), None, True
         threading.Thread(target=relay.serve_forever, daemon=True).start()
         try:
-            [copied] = broker.json(move.replace(source.address("amqp"), f"127.0.0.1:{relay.server_address[1]}"))["queues"]
+            done = broker.attempt(move.replace(source.address("amqp"), f"127.0.0.1:{relay.server_address[1]}"), "--output=json")
         finally:
             relay.shutdown()
+    assert done.returncode == 0 and done.stderr.count("delivered 1 message fewer than RabbitMQ counts") == 1, done.stderr
+    [copied] = json.loads(done.stdout)["queues"]
     assert (copied["moved"], copied["left"], length(channel, "log")) == (100, 0, 100)
 
 

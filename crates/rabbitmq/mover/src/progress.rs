@@ -20,6 +20,8 @@ pub struct QueueProgress {
     pub moved: u64,
     /// Messages that wait in RabbitMQ. For a stream, an estimate of those that are not copied yet.
     pub left: u64,
+    /// Entries that RabbitMQ counts beyond the last one that the stream has delivered. They are not in `left`.
+    pub undelivered: u64,
     /// Consumers on RabbitMQ. The messages that they hold are neither moved nor counted.
     pub consumers: u32,
     /// What the queue waits for.

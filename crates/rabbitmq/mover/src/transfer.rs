@@ -217,6 +217,7 @@ impl Transfer<'_> {
             }
         }
         connection.close().await?;
+        self.mover.note(self.name, |queue| queue.undelivered = i64::from(length).max(end).abs_diff(end));
         Ok(end)
     }
 

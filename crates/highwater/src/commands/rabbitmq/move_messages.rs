@@ -107,6 +107,13 @@ fn print(progress: &Progress, format: OutputFormat) -> Result<(), CliError> {
             "warning: {name} still has {consumers} on RabbitMQ, whose unacknowledged messages were not moved"
         ));
     }
+    for (name, queue) in progress.queues.iter().filter(|(_, queue)| queue.undelivered > 0) {
+        let missing = counted(queue.undelivered, "message");
+        say(&format!(
+            "warning: {name} delivered {missing} fewer than RabbitMQ counts, which is normal with stored offsets; \
+             if `rabbitmq-streams stream_status` shows a replica that lags, run the command again"
+        ));
+    }
     if format == OutputFormat::Json {
         let queues = progress.queues.iter().map(|(name, queue)| {
             json!({
