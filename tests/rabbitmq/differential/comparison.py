@@ -42,6 +42,9 @@ class Comparison:
         confirmed = set(self.rabbitmq.confirmed).intersection(self.highwater.confirmed)
         return [message for message in sorted(confirmed) if self._fate(message) == verdict]
 
+    def confirms(self, earlier: "Comparison") -> bool:
+        return (self.steps, self.verdict) == (earlier.steps, earlier.verdict)
+
     def __str__(self) -> str:
         """`run --file` can play this text."""
         lines = []

@@ -19,7 +19,19 @@ def documented(found: Comparison) -> str | None:
         return "the maximum length is exact"
     if verdict == Verdict.KEPT and all(_is_unwanted_dead_letter(found, message) for message in found.messages(verdict)):
         return "dead letters are never rejected"
+    if _has_limit(steps) and "reject-publish-dlx" in values(steps, "overflow") and _is_quorum(steps, steps[-1].name):
+        return "a quorum queue accepts reject-publish-dlx"
+    if verdict == Verdict.ANSWER and not refuses_others and _has_returns(steps) and _is_quorum(steps, steps[-1].name):
+        return "a returned message keeps its position" if _delivers_as_many(found) else None
     return None
+
+
+def _has_returns(steps: list[Step]) -> bool:
+    return any(step.verb in (Verb.REQUEUE, Verb.CLOSE) for step in steps)
+
+
+def _delivers_as_many(found: Comparison) -> bool:
+    return found.rabbitmq.answers[-1].count(":") == found.highwater.answers[-1].count(":") > 0
 
 
 def _has_limit(steps: list[Step]) -> bool:

@@ -32,7 +32,13 @@ class Generator:
         for _ in range(self._random.randint(2, ROUNDS_MAX)):
             steps += (self._any_step() for _ in range(self._random.randint(ROUND_STEPS_MIN, ROUND_STEPS_MAX)))
             steps.append(Step(Verb.WAIT))
-        return steps[:-1]
+        return [part for step in steps[:-1] for part in self._split(step)]
+
+    def _split(self, step: Step) -> list[Step]:
+        """RabbitMQ's quorum queues dead-letter the messages of one nack in no fixed order, so each gets its own step."""
+        if step.verb == Verb.REJECT and self._arguments[step.name].get("queue-type") == "quorum":
+            return [Step(Verb.REJECT, step.name)] * int(step.options["count"])
+        return [step]
 
     def _any_step(self) -> Step:
         queue = self._random.choice(self._queues)

@@ -36,6 +36,7 @@ class Settings:
         self.features = random.sample(list(Feature), random.randint(2, 4))
         if random.random() < 0.6:
             self.features.append(Feature.DEAD_LETTERS)
+        self._messages_expire = Feature.TTL in self.features or Feature.EXPIRATION in self.features
 
     def arguments(self, queue: str) -> Options:
         quorum_share = 0.8 if {Feature.STRATEGY, Feature.DELIVERY_LIMIT}.intersection(self.features) else 0.4
@@ -67,6 +68,9 @@ class Settings:
             drawn["expiration"] = self._random.choice([SHORT, SHORT, LONG])
         if Feature.PRIORITIES in self.features:
             drawn["priority"] = self._random.randint(0, PRIORITY_MAX + 1)
+            # RabbitMQ still delivers an expired message if that has overtaken the head of its queue.
+            if Feature.TTL in self.features or drawn.get("expiration") == SHORT:
+                drawn["priority"] = 0
         if Feature.BYTES in self.features:
             drawn["bytes"] = self._random.choice([10, 20, 50])
         return drawn
@@ -82,8 +86,7 @@ class Settings:
                 return {"message-ttl": choice([SHORT, SHORT, LONG])}
             case Feature.EXPIRES:
                 # A queue and its messages would expire at the same moment.
-                would_race = {Feature.TTL, Feature.EXPIRATION}.intersection(self.features)
-                return {"expires": LONG if would_race else choice([SHORT, LONG])}
+                return {"expires": LONG if self._messages_expire else choice([SHORT, LONG])}
             case Feature.LENGTH:
                 return {"max-length": choice([0, 1, 2, 3, 3, 5, 8])}
             case Feature.BYTES:

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from .comparison import Comparison
+from .documented import documented
 from .steps import Step
 from .trial import Trial
 
@@ -27,14 +28,17 @@ def shrink(trial: Trial, found: Comparison) -> Comparison:
                 history.append(shorter)
             if is_done:
                 break
-    return next((each for each in reversed(history[1:]) if trial.compare(each.steps, slowness=2) == each), found)
+    for shorter in reversed(history[1:]):
+        if (replay := trial.compare(shorter.steps, slowness=2)) and replay.confirms(shorter):
+            return replay
+    return found
 
 
 def _shorten(trial: Trial, found: Comparison, cuts_of: Callable[[list[Step]], list[Cut]]) -> tuple[Comparison, bool]:
     """Also returns whether all cuts that worked alone have worked together."""
     def attempt(cuts: list[Cut]) -> Comparison | None:
         result = trial.compare(_without(found.steps, cuts))
-        return result if result and result.verdict == found.verdict else None
+        return result if result and result.verdict == found.verdict and not documented(result) else None
 
     # Later steps come first, because no earlier step depends on them.
     cuts = cuts_of(found.steps)[::-1]

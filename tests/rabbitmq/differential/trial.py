@@ -14,7 +14,7 @@ from .player import play
 from .steps import Step
 
 # The slowness of each play that a sequence gets before it counts as inconclusive.
-SLOWNESSES = [1, 1, 2, 2, 3]
+SLOWNESSES = [1, 1, 2, 2, 3, 3]
 # Creating virtual hosts and queues is the expensive part of a play, so plays do not start together.
 START_INTERVAL_SECONDS = 0.25
 
@@ -50,7 +50,7 @@ class Trial:
                 playing = found.comparable_steps
             elif found.verdict == Verdict.SAME and playing != steps:
                 playing = steps
-            elif found.verdict == Verdict.SAME or found in seen:
+            elif found.verdict == Verdict.SAME or any(map(found.confirms, seen)):
                 return found
             else:
                 seen.append(found)
