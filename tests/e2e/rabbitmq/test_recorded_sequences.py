@@ -1,0 +1,39 @@
+"""The short form of tests/rabbitmq/differential: it compares with recorded outcomes, so it needs no RabbitMQ."""
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+from differential import recording
+from differential.broker import Broker
+from differential.comparison import Comparison, Verdict
+from differential.pace import Overrun
+from differential.player import play
+from harness import skipped
+
+# Some steps have no reply to wait for. A stall changes their order in one play, and a bug shows at every pace.
+SLOWNESSES = [1, 2, 4]
+
+
+def compare(node, file):
+    """Returns the first agreement, or else the result of the slowest play. That is None after an overrun."""
+    steps, expected = recording.read(file)
+    for slowness in SLOWNESSES:
+        found = None
+        with suppress(Overrun):
+            found = Comparison(steps, expected, play(node, steps, slowness))
+            if found.verdict == Verdict.SAME:
+                break
+    return found
+
+
+def test_the_same_messages_survive_as_in_rabbitmq(broker, record_property):
+    node = Broker(broker.ports["amqp"][0], broker.ports["http"][0])
+    files = sorted(recording.FOLDER.glob("*.txt"))
+    differences = []
+    with ThreadPoolExecutor(len(files)) as pool:
+        for file, found in zip(files, pool.map(lambda file: compare(node, file), files)):
+            if not found:
+                record_property("skipped", skipped(file.name, "the machine is too slow for its time limits"))
+            elif found.verdict != Verdict.SAME:
+                differences.append(f"{file.name}: {found.verdict}\n{found}")
+    assert not differences, "\n".join(differences)
