@@ -4,8 +4,11 @@ use std::env;
 use std::num::NonZero;
 use std::pin::Pin;
 use std::thread;
+use std::time::Duration;
 
 use tokio::runtime::Builder;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 
 use crate::error::CliError;
 
@@ -13,6 +16,10 @@ use crate::error::CliError;
 /// journal and the connections to peers collect their writes for this long. Tokio's default of 61 covers only about
 /// twenty log entries.
 const EVENT_INTERVAL: u32 = 509;
+/// Longer than the ten seconds after which tokio ends an idle thread, so that the visits keep none alive.
+const HEAP_VISIT_INTERVAL: Duration = Duration::from_secs(15);
+/// More than a node with a healthy disk has threads in its pool.
+const HEAP_VISITS: usize = 64;
 
 /// Boxed, because tokio's schedulers would otherwise be compiled again for each command.
 pub type Command<'a> = Pin<Box<dyn Future<Output = Result<(), CliError>> + 'a>>;
@@ -41,7 +48,27 @@ pub fn block_on_node(node: impl Future<Output = Result<(), CliError>>) -> Result
             builder.disable_lifo_slot();
         }
     }
-    run(&mut builder, Box::pin(node))
+    let node = Box::pin(node);
+    let command = async {
+        tokio::spawn(release_freed_memory());
+        node.await
+    };
+    run(&mut builder, Box::pin(command))
+}
+
+/// Lets the threads of tokio's blocking pool release the memory that other threads have freed for them.
+///
+/// A worker that blocks in place joins that pool, and takes its heap along. mimalloc tidies a heap only while its thread
+/// allocates, so each former worker would keep megabytes. The idle threads take jobs in turn.
+async fn release_freed_memory() {
+    loop {
+        sleep(HEAP_VISIT_INTERVAL).await;
+        for _ in 0..HEAP_VISITS {
+            drop(spawn_blocking(|| mimalloc::collect(false)).await);
+            // Otherwise, the same thread could take the next job before it is idle.
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
 }
 
 fn run(builder: &mut Builder, command: Command<'_>) -> Result<(), CliError> {
