@@ -130,3 +130,20 @@ fn only_an_auto_delete_queue_that_has_had_a_consumer_counts_as_abandoned() {
         assert_eq!(client.count("abandoned").await, Err(ReplyCode::NotFound.code()));
     });
 }
+
+#[test]
+fn a_held_message_does_not_count_toward_the_total_size() {
+    live_for(MINUTE, async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        let (mut queues, mut client) = clients(&node).await;
+        client.declare("jobs", [("x-max-length-bytes", Value::I32(10))].into_iter().collect()).await;
+        put(&mut queues, "jobs", &["a"]).await;
+        let small = client.get("jobs").await.unwrap();
+        put(&mut queues, "jobs", &["0123456789"]).await;
+        client.get("jobs").await.expect("it fits");
+        put(&mut queues, "jobs", &["b"]).await;
+        client.reject(&small, true).await;
+        sleep(MINUTE).await;
+        assert_eq!(client.count("jobs").await, Ok((2, 0)));
+    });
+}

@@ -95,13 +95,20 @@ impl MessageSizes {
         Ok(())
     }
 
+    /// Leaves all other messages out of the sums, until the next update.
+    pub(crate) fn count_only(&mut self, waiting: Vec<Range<Offset>>) {
+        self.unfinished = waiting;
+    }
+
     /// Returns the sizes of the unfinished messages, beginning with the newest.
     fn newest_first(&self) -> impl Iterator<Item = u64> {
         let place =
             |offset: Offset| usize::try_from(offset.0 - self.first.0).unwrap_or_default().min(self.sizes.len());
-        let ranges = self.unfinished.iter().rev();
-        let in_log = ranges.flat_map(move |range| self.sizes.range(place(range.start)..place(range.end)).rev());
-        in_log.chain(self.stragglers.values().rev()).map(|size| u64::from(*size))
+        let sizes = self.unfinished.iter().flat_map(move |range| {
+            let stragglers = self.stragglers.range(range.clone()).map(|(_, size)| size);
+            stragglers.chain(self.sizes.range(place(range.start)..place(range.end)))
+        });
+        sizes.rev().map(|size| u64::from(*size))
     }
 
     /// Returns the total size of the newest messages.
@@ -110,14 +117,14 @@ impl MessageSizes {
         self.newest_first().take(newest).sum()
     }
 
-    /// Returns how many of the newest messages have at most this total size.
-    pub(crate) fn count_within(&self, bytes_max: u64) -> u64 {
+    /// Returns how many of the newest messages have at most this total size, or `None` if all of them have.
+    pub(crate) fn count_within(&self, bytes_max: u64) -> Option<u64> {
         let mut bytes = 0;
-        let fits = |size: &u64| {
+        let is_too_much = |size: u64| {
             bytes += size;
-            bytes <= bytes_max
+            bytes > bytes_max
         };
-        self.newest_first().take_while(fits).count() as u64
+        self.newest_first().position(is_too_much).map(|count| count as u64)
     }
 
     /// Returns the offset after the last known message.
@@ -143,8 +150,9 @@ mod tests {
             stragglers: [(Offset(2), 50)].into(),
             epoch: None,
         };
-        let counts = [0, 29, 30, 59, 60, 109, 110].map(|bytes_max| sizes.count_within(bytes_max));
-        assert_eq!(counts, [0, 0, 1, 2, 3, 3, 4]);
+        let counts = [0, 29, 30, 59, 60, 109].map(|bytes_max| sizes.count_within(bytes_max));
+        assert_eq!(counts, [0, 0, 1, 2, 3, 3].map(Some));
+        assert_eq!(sizes.count_within(110), None);
         assert_eq!([0, 2, 9].map(|newest| sizes.total_of(newest)), [0, 50, 110]);
     }
 }

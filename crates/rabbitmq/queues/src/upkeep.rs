@@ -275,8 +275,8 @@ impl QueueUpkeep {
         }
     }
 
-    /// Returns how many messages may wait, if the queue drops messages above a total size, and the end of the messages
-    /// that were measured.
+    /// Returns how many messages may wait, if they exceed a total size above which the queue drops them, and the end of
+    /// the messages that were measured.
     async fn waiting_max(&mut self) -> Result<Option<(u64, Offset)>, BrokerError> {
         let options = &self.queue.properties.options;
         let Some(bytes_max) = options.bytes_max.filter(|_| options.overflow == Overflow::DropHead) else {
@@ -284,8 +284,16 @@ impl QueueUpkeep {
         };
         // Otherwise, this would wake the upkeep again and again.
         let asker = Some(upkeep_member());
-        self.sizes.update(&self.engine, &self.topic, asker).await?;
-        Ok(Some((self.sizes.count_within(bytes_max), self.sizes.end())))
+        let backlog = self.sizes.update(&self.engine, &self.topic, asker).await?;
+        let mut count = self.sizes.count_within(bytes_max);
+        // A large message that a consumer holds must not push out an older one that has returned.
+        if count.is_some() && backlog.held > 0 {
+            let waiting =
+                self.broker.groups().waiting_records(self.group.clone(), self.topic.partition_id()).await?;
+            self.sizes.count_only(waiting);
+            count = self.sizes.count_within(bytes_max);
+        }
+        Ok(count.map(|count| (count, self.sizes.end())))
     }
 
     /// Returns the end of the expired messages if the oldest message, at `offset`, has expired.

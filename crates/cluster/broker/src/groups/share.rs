@@ -283,6 +283,21 @@ impl ConsumerGroups {
         described.map_err(|error| self.explain(error))
     }
 
+    /// See [`Coordinator::waiting_records`].
+    ///
+    /// # Errors
+    /// Returns an error if another node coordinates the queue.
+    pub async fn waiting_records(
+        &self,
+        group: GroupName,
+        partition: PartitionId,
+    ) -> Result<Vec<Range<Offset>>, BrokerError> {
+        let shard = self.share_shard(&group).await?;
+        let waiting =
+            shard.read_coordinator(move |coordinator| Ok(coordinator.waiting_records(&group, partition))).await;
+        waiting.map_err(|error| self.explain(error))
+    }
+
     /// Delivers new records to the group's consumers. Call this after appending records to one of the group's
     /// partitions.
     ///

@@ -1,5 +1,7 @@
 //! Describes share groups. Changes nothing.
 
+use std::ops::Range;
+
 use highwater_types::{Offset, PartitionId};
 
 use super::Coordinator;
@@ -14,6 +16,13 @@ impl Coordinator {
             (Some(dispatcher), Some(ledger)) => dispatcher.describe(log, ledger),
             _ => ShareDescription::of_unread(log),
         }
+    }
+
+    /// Returns the records that wait for a consumer, in ascending order.
+    pub fn waiting_records(&self, group: &GroupName, partition: PartitionId) -> Vec<Range<Offset>> {
+        let ledger = self.state.share_group(group).and_then(|found| found.ledger(partition));
+        let Some((dispatcher, ledger)) = self.shares.get(group).zip(ledger) else { return Vec::new() };
+        dispatcher.waiting_in(partition, ledger, Offset(0)..Offset(i64::MAX)).collect()
     }
 
     /// Returns what the coordinator knows of a queue without a look at its log, or `None` if it needs that look.
