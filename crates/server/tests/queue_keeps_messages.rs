@@ -147,3 +147,20 @@ fn a_held_message_does_not_count_toward_the_total_size() {
         assert_eq!(client.count("jobs").await, Ok((2, 0)));
     });
 }
+
+#[test]
+fn a_dead_letter_with_at_least_once_waits_for_room() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        let (mut queues, mut client) = clients(&node).await;
+        let limit = [("x-max-length", Value::I32(2)), ("x-overflow", Value::LongString(b"reject-publish"))];
+        client.declare("dead", limit.into_iter().collect()).await;
+        client.declare("jobs", at_least_once("dead").chain([("x-message-ttl", Value::I32(1))]).collect()).await;
+        put(&mut queues, "jobs", &["0", "1", "2", "3"]).await;
+        for taken in 0..3 {
+            until_length(&mut queues, "jobs", 0, 2 - taken).await;
+            until_length(&mut queues, "dead", 2, taken).await;
+            assert_eq!(client.get("dead").await.unwrap().body, taken.to_string());
+        }
+    });
+}

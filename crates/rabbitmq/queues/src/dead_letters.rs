@@ -12,7 +12,9 @@ use highwater_broker::{Broker, BrokerError};
 use highwater_consumer_groups::share::{Death, Outcome};
 use highwater_gateway::access::Rights;
 use highwater_routing::{Queue, RoutingError};
+use highwater_types::TopicId;
 use prost::Message as _;
+use tokio::time::Instant;
 
 use crate::carbon_copies::visible_copy_keys;
 use crate::copies::{MessageCopy, copies};
@@ -26,6 +28,8 @@ use crate::{Confirmation, Held, Published, QueueEngine, Reservation};
 
 /// Delay before a message is redelivered if its dead letter could not be stored.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// Saves counting a full queue for each of many dead letters.
+const FULL_FOR: Duration = Duration::from_millis(100);
 /// More than a batch adds to the size of its only record.
 const BATCH_OVERHEAD_BYTES: usize = 256;
 
@@ -136,11 +140,19 @@ fn dead_letters(
 pub struct DeadLetters {
     broker: Arc<Broker>,
     publishing: Publishing,
+    engine: QueueEngine,
+    /// The last queue that had no room, and when.
+    full: Option<(TopicId, Instant)>,
 }
 
 impl DeadLetters {
     pub(crate) fn new(broker: Arc<Broker>, engine: QueueEngine) -> Self {
-        Self { broker, publishing: Publishing::new(engine, Rights::of_node(), None) }
+        Self {
+            broker,
+            publishing: Publishing::new(engine.clone(), Rights::of_node(), None),
+            engine,
+            full: None,
+        }
     }
 
     /// Removes a message from its queue. If the queue has a dead-letter exchange, publishes the message there first.
@@ -172,9 +184,12 @@ impl DeadLetters {
                 Some(exchange) => dead_letters(&self.broker, queue, exchange, message, death),
                 None => Some(Vec::new()),
             };
-            let must_stay = queue.properties.options.dead_letter_exchange.is_some()
-                && letters.as_ref().is_none_or(Vec::is_empty)
-                && queue.keeps_unrouted_dead_letters();
+            let mut places = Vec::new();
+            // A publisher that has got a negative confirm still has its message.
+            let must_stay = (held.is_some() || confirmation.is_some())
+                && queue.properties.options.dead_letter_exchange.is_some()
+                && queue.keeps_unrouted_dead_letters()
+                && !self.find_room(queue, letters.as_deref().unwrap_or_default(), &mut places).await;
             if must_stay && self.broker.queues().can_strand() {
                 if let Some(mut held) = held {
                     held.settle(Outcome::Stranded(death), confirmation);
@@ -202,13 +217,14 @@ impl DeadLetters {
             }
             let total = letters.len();
             for (sent, MessageCopy { topic, record, needs_upkeep }) in (1..).zip(letters) {
+                let place = places.extract_if(.., |(target, _)| *target == topic.id).next();
                 let copy = Outgoing {
                     tag: None,
                     record,
                     original: Some(Arc::clone(&original)),
                     needs_upkeep,
-                    // Dead letters are stored even if their queue is full. Rejecting them would lose them.
-                    _reservation: Reservation::default(),
+                    // Other dead letters are stored even if their queue is full. Rejecting them would lose them.
+                    _reservation: place.map(|(_, place)| place).unwrap_or_default(),
                 };
                 self.publishing.add(topic, copy).await?;
                 if sent <= doubtful {
@@ -220,6 +236,31 @@ impl DeadLetters {
             }
             Ok(false)
         })
+    }
+
+    /// Returns whether a dead letter has copies, and all their queues have room. Reserves it in `places`.
+    async fn find_room(
+        &mut self,
+        source: &Queue,
+        letters: &[MessageCopy],
+        places: &mut Vec<(TopicId, Reservation)>,
+    ) -> bool {
+        // A queue that is full of its own stranded messages could never take them back.
+        for MessageCopy { topic, record, .. } in letters.iter().filter(|letter| letter.topic.id != source.topic)
+        {
+            let Some(target) = self.broker.queues().queue_of_topic(topic.id) else { continue };
+            if self.full.is_some_and(|(full, at)| full == topic.id && at.elapsed() < FULL_FOR) {
+                return false;
+            }
+            let bytes = record.value.as_ref().map_or(0, |body| body.len() as u64);
+            let Ok(Some(place)) = self.engine.reserve(topic, &target.queue.properties.options, bytes).await
+            else {
+                self.full = Some((topic.id, Instant::now()));
+                return false;
+            };
+            places.push((topic.id, place));
+        }
+        !letters.is_empty()
     }
 
     /// Moves the copies that may be too large for their queues to the front, the tightest limit first, and counts them.

@@ -1,7 +1,6 @@
 //! Stores the dead letters of a queue's [`Stranded`] messages, on its coordinator's node.
 //!
-//! Each one is tried when it is stranded. Only a change of the metadata can give the remaining ones a route, so they cost
-//! nothing until then.
+//! Each one is tried when it is stranded, and the remaining ones again in rounds.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -10,12 +9,12 @@ use highwater_broker::BrokerError;
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{DeliveredRecords, Outcome, ShareSettle, Stranded, stranded_member};
 use highwater_types::PartitionId;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::QueueEngine;
 use crate::dead_letters::RETRY_AFTER;
 
-/// In a busy cluster, the metadata changes all the time. Attempts that store nothing then take a tenth of the time.
+/// Attempts that store nothing take at most a tenth of the time.
 const REST_PER_WORK: u32 = 9;
 /// A route that has come must not stay unused for longer. This is the interval of RabbitMQ's attempts.
 const REST_MAX: Duration = Duration::from_secs(3 * 60);
@@ -24,15 +23,6 @@ pub(super) struct StrandedLetters {
     pub(super) engine: QueueEngine,
     pub(super) group: GroupName,
     pub(super) partition: PartitionId,
-}
-
-/// One attempt for each stranded message, including those that are stranded meanwhile.
-#[derive(Default)]
-struct Round {
-    /// Time spent on batches without any route.
-    wasted: Duration,
-    /// Whether a dead letter with a route was not stored.
-    has_failed: bool,
 }
 
 impl StrandedLetters {
@@ -50,15 +40,17 @@ impl StrandedLetters {
     /// Returns when the remaining messages should be tried again. The futures are boxed, so that an idle queue does not
     /// reserve memory for them.
     async fn round(&self, has_warned: &mut bool) -> Result<(), BrokerError> {
-        let (groups, cluster) = (self.engine.0.broker.groups(), self.engine.0.broker.cluster());
-        let (began, version, mut round) = (Instant::now(), cluster.version(), Round::default());
-        let mut starts_over = true;
+        let groups = self.engine.0.broker.groups();
+        let (began, mut wasted, mut starts_over) = (Instant::now(), Duration::ZERO, true);
         loop {
             let woken = Box::pin(groups.wait_for_upkeep(&self.group, stranded_member())).await?;
             let next = Box::pin(groups.next_stranded(self.group.clone(), self.partition, starts_over)).await?;
             starts_over = false;
             if !next.records.is_empty() {
-                Box::pin(self.store(next, &mut round)).await?;
+                let attempt = Instant::now();
+                if Box::pin(self.store(next)).await? {
+                    wasted += attempt.elapsed();
+                }
                 continue;
             }
             if next.total == 0 {
@@ -70,45 +62,32 @@ impl StrandedLetters {
                 tracing::warn!(
                     queue = %self.group,
                     "dead letters stay in their queue, because no other queue takes them; check that its dead-letter \
-                     exchange exists, and has a binding for their routing keys"
+                     exchange exists, and routes them to a queue that has room and is not part of a cycle"
                 );
             }
-            let rest = round.wasted + (round.wasted * REST_PER_WORK).clamp(RETRY_AFTER, REST_MAX);
-            loop {
-                if began.elapsed() >= rest && (round.has_failed || cluster.version() != version) {
-                    return Ok(());
-                }
-                if timeout(RETRY_AFTER, woken.woken()).await.is_ok() {
-                    break;
-                }
+            let next_round = began + wasted + (wasted * REST_PER_WORK).clamp(RETRY_AFTER, REST_MAX);
+            if Instant::now() >= next_round || timeout_at(next_round, woken.woken()).await.is_err() {
+                return Ok(());
             }
         }
     }
 
-    async fn store(&self, stranded: Stranded, round: &mut Round) -> Result<(), BrokerError> {
-        let (began, partition, Stranded { records, epoch, .. }) = (Instant::now(), self.partition, stranded);
+    /// Returns whether all the messages stay for lack of a route or of room.
+    async fn store(&self, Stranded { records, epoch, .. }: Stranded) -> Result<bool, BrokerError> {
+        let (group, consumer, partition) = (self.group.clone(), stranded_member(), self.partition);
         // Otherwise, the queue was deleted.
-        let Some(rules) = self.engine.rules_by_offset(&self.group, partition) else { return Ok(()) };
+        let Some(rules) = self.engine.rules_by_offset(&group, partition) else { return Ok(true) };
+        let tried = rules.store_dead_letters(&records).await;
         let mut outcomes = Vec::new();
-        for ((offset, _), outcome) in records.iter().zip(rules.store_dead_letters(&records).await) {
-            match outcome {
-                Outcome::Finished => outcomes
-                    .push((DeliveredRecords { partition, offsets: *offset..offset.next(), epoch }, outcome)),
-                Outcome::Stranded(_) => {}
-                Outcome::Returned { .. } | Outcome::Unseen => round.has_failed = true,
-            }
+        for ((offset, _), outcome) in
+            records.iter().zip(&tried).filter(|(_, outcome)| **outcome == Outcome::Finished)
+        {
+            outcomes.push((DeliveredRecords { partition, offsets: *offset..offset.next(), epoch }, *outcome));
         }
-        if outcomes.is_empty() {
-            if !round.has_failed {
-                round.wasted += began.elapsed();
-            }
-            return Ok(());
+        if !outcomes.is_empty() {
+            let request = ShareSettle { group, consumer, outcomes, deliveries: Vec::new() };
+            self.engine.0.calls.settle(partition, request).await?;
         }
-        let (group, consumer) = (self.group.clone(), stranded_member());
-        self.engine
-            .0
-            .calls
-            .settle(partition, ShareSettle { group, consumer, outcomes, deliveries: Vec::new() })
-            .await
+        Ok(tried.iter().all(|outcome| matches!(outcome, Outcome::Stranded(_))))
     }
 }
