@@ -45,12 +45,14 @@ async fn damage(nodes: &[TestNode], node: TestNode, first: i64) -> (TempDir, Pla
     let node = again(node.stop().await, place, &nodes[0]).await;
     support::until_led(&nodes[0], "orders").await;
     let mut log = nodes[0].log().await;
+    let journal = node.directory.path().join("data/journal");
     for number in first..first + 5 {
         assert_eq!(append(&mut log, "orders", 0, &[number as u8; 2000]).await, number);
+        // A follower that lags would write several records in one commit. Damage to its last commit looks like a torn
+        // write, and not like a loss.
+        until("it has the record", || find(&journal, &[number as u8; 99]).is_some()).await;
     }
-    let (marked, last) = ([(first + 2) as u8; 99], [(first + 4) as u8; 99]);
-    let journal = node.directory.path().join("data/journal");
-    until("it has the newest records", || find(&journal, &last).is_some()).await;
+    let marked = [(first + 2) as u8; 99];
     let wreck = node.wreck();
     node.stop().await;
     let (file, position) = find(&wreck.path().join("data/journal"), &marked).expect("in the journal");
