@@ -17,6 +17,7 @@ pub mod ids;
 mod last_records;
 pub mod limits;
 mod log_ends;
+mod log_throttle;
 pub mod mutant;
 mod name_part;
 pub mod parallelism;
@@ -43,6 +44,7 @@ pub use ids::{
 };
 pub use last_records::{FetchedOffsets, start_of_last_records};
 pub use log_ends::{HighWatermark, LastStableOffset, LogEnds};
+pub use log_throttle::LogThrottle;
 pub use name_part::NamePart;
 pub use position::{FilePosition, LeaderEpoch, MetadataVersion, Offset, RaftIndex, Term};
 pub use producer::{ProducerEpoch, ProducerId, Sequence};

@@ -1,22 +1,24 @@
 //! Converts the error of a shard, which coordinates groups and transactions, to an error for the client.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use highwater_consumer_groups::GroupsError;
 use highwater_group_coordinator::CoordinatorError;
-use highwater_types::ErrorCode;
+use highwater_types::{ErrorCode, LogThrottle};
+use tokio::time::Instant;
 
 use crate::cluster::Cluster;
 use crate::error::BrokerError;
 
+/// Kafka's clients retry a refused group many times a second, without a word. So the node has to report it.
+static REFUSED_GROUPS: LogThrottle = LogThrottle::new(Duration::from_secs(60));
+
 pub(crate) fn explain(cluster: &Cluster, error: CoordinatorError) -> BrokerError {
     let text = error.to_string();
-    if let CoordinatorError::Refused(refusal @ GroupsError::TooManyGroups { .. }) = &error {
-        // Kafka's clients retry this without a word, many times a second. So the node reports it, ever more rarely.
-        static REFUSALS: AtomicU64 = AtomicU64::new(1);
-        if REFUSALS.fetch_add(1, Ordering::Relaxed).is_power_of_two() {
-            tracing::warn!(%refusal, "new groups are refused");
-        }
+    if let CoordinatorError::Refused(refusal @ GroupsError::TooManyGroups { .. }) = &error
+        && let Some(suppressed) = REFUSED_GROUPS.try_log(Instant::now())
+    {
+        tracing::warn!(%refusal, suppressed, "new groups are refused");
     }
     match error {
         CoordinatorError::NotLeader { leader } => {

@@ -13,7 +13,6 @@
 
 mod call_stats;
 mod deadline;
-mod log_throttle;
 mod outbound_body;
 mod stub_retries;
 mod tracked_call;

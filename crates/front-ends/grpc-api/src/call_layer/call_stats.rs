@@ -7,11 +7,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use highwater_proto::DESCRIPTORS;
-use highwater_types::{Histogram, NodeId};
+use highwater_types::{Histogram, LogThrottle, NodeId};
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
 
-use super::log_throttle::LogThrottle;
+/// When a disk hangs, thousands of calls become slow, and their warnings would drown out the one about the disk.
+const WARNING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Names of the gRPC status codes, indexed by code.
 pub(super) const CODES: [&str; 17] = [
@@ -90,7 +91,7 @@ impl CallStats {
             other: Arc::new(MethodStats::new("other", "other", true)),
             begun: AtomicU64::new(0),
             slow,
-            warnings: LogThrottle::default(),
+            warnings: LogThrottle::new(WARNING_INTERVAL),
         })
     }
 

@@ -2,6 +2,7 @@
 //! other errors at debug level.
 
 use highwater_proto::v1::ErrorDetail;
+use tokio::time::Instant;
 use tonic::{Code, Status};
 use tracing::field::display;
 
@@ -23,7 +24,7 @@ impl TrackedCall {
             return;
         }
         let is_warning = is_slow || is_node_failure;
-        let suppressed = if is_warning { self.stats.warnings.try_log() } else { None };
+        let suppressed = if is_warning { self.stats.warnings.try_log(Instant::now()) } else { None };
         if suppressed.is_none()
             && self.span.is_disabled()
             && !tracing::enabled!(target: TARGET, tracing::Level::DEBUG)
