@@ -135,10 +135,18 @@ fn dead_letters(
     Some(letters)
 }
 
+/// What has become of a message whose dead letter was to be published.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Fate {
+    /// It leaves its queue, or is delivered again. Its [`Held`] and its [`Confirmation`] learn which.
+    Decided,
+    /// It stays until its dead letter has a route and room. Without a [`Held`], the caller must report that.
+    Stranded,
+}
+
 /// Publishes dead letters. Uses the node's rights, because a client may have no access to the queues that receive its
 /// dead letters.
 pub struct DeadLetters {
-    broker: Arc<Broker>,
     publishing: Publishing,
     engine: QueueEngine,
     /// The last queue that had no room, and when.
@@ -146,13 +154,12 @@ pub struct DeadLetters {
 }
 
 impl DeadLetters {
-    pub(crate) fn new(broker: Arc<Broker>, engine: QueueEngine) -> Self {
-        Self {
-            broker,
-            publishing: Publishing::new(engine.clone(), Rights::of_node(), None),
-            engine,
-            full: None,
-        }
+    pub(crate) fn new(engine: QueueEngine) -> Self {
+        Self { publishing: Publishing::new(engine.clone(), Rights::of_node(), None), engine, full: None }
+    }
+
+    fn broker(&self) -> &Arc<Broker> {
+        &self.engine.0.broker
     }
 
     /// Removes a message from its queue. If the queue has a dead-letter exchange, publishes the message there first.
@@ -170,7 +177,7 @@ impl DeadLetters {
         self.publish(queue, message, held, death, None).await.map(drop)
     }
 
-    /// Like [`DeadLetters::add`]. Returns whether the message is stranded. Without `held`, the caller must report that.
+    /// Like [`DeadLetters::add`], for a consumer that wants to know the result.
     pub(crate) fn publish<'a>(
         &'a mut self,
         queue: &'a Queue,
@@ -178,64 +185,74 @@ impl DeadLetters {
         held: Option<Held>,
         death: Death,
         confirmation: Option<Confirmation>,
-    ) -> BoxFuture<'a, Result<bool, BrokerError>> {
+    ) -> BoxFuture<'a, Result<Fate, BrokerError>> {
         Box::pin(async move {
             let letters = match &queue.properties.options.dead_letter_exchange {
-                Some(exchange) => dead_letters(&self.broker, queue, exchange, message, death),
+                Some(exchange) => dead_letters(self.broker(), queue, exchange, message, death),
                 None => Some(Vec::new()),
             };
             let mut places = Vec::new();
             // A publisher that has got a negative confirm still has its message.
             let must_stay = (held.is_some() || confirmation.is_some())
-                && queue.properties.options.dead_letter_exchange.is_some()
-                && queue.keeps_unrouted_dead_letters()
+                && queue.strands_dead_letters()
                 && !self.find_room(queue, letters.as_deref().unwrap_or_default(), &mut places).await;
-            if must_stay && self.broker.queues().can_strand() {
+            if must_stay && self.broker().queues().can_strand() {
                 if let Some(mut held) = held {
                     held.settle(Outcome::Stranded(death), confirmation);
                 }
-                return Ok(true);
+                return Ok(Fate::Stranded);
             }
-            let Some(mut letters) = letters.filter(|_| !must_stay) else {
+            match letters.filter(|_| !must_stay) {
+                Some(letters) => {
+                    let original = Original { held, confirmation, missing: AtomicUsize::new(letters.len()) };
+                    self.send_copies(queue, letters, places, Arc::new(original)).await?;
+                }
                 // The message stays in its queue until a rule or a binding lets it through.
-                drop(Original { held, confirmation, missing: AtomicUsize::new(1) });
-                return Ok(false);
-            };
-            let original = Arc::new(Original { held, confirmation, missing: AtomicUsize::new(letters.len()) });
-            // If one queue refuses its copy, the original returns, and the others would get one more each time.
-            let mut doubtful = 0;
-            if letters.len() > 1 && (original.held.is_some() || original.confirmation.is_some()) {
-                for MessageCopy { topic, record, .. } in &letters {
-                    if let Err(error) =
-                        check_schemas(&self.broker, topic.id, std::slice::from_ref(record)).await
-                    {
-                        tracing::warn!(queue = %queue.name, %error, "a dead letter stays in its queue");
-                        return Ok(false);
-                    }
-                }
-                doubtful = self.put_doubtful_first(&mut letters);
+                None => drop(Original { held, confirmation, missing: AtomicUsize::new(1) }),
             }
-            let total = letters.len();
-            for (sent, MessageCopy { topic, record, needs_upkeep }) in (1..).zip(letters) {
-                let place = places.extract_if(.., |(target, _)| *target == topic.id).next();
-                let copy = Outgoing {
-                    tag: None,
-                    record,
-                    original: Some(Arc::clone(&original)),
-                    needs_upkeep,
-                    // Other dead letters are stored even if their queue is full. Rejecting them would lose them.
-                    _reservation: place.map(|(_, place)| place).unwrap_or_default(),
-                };
-                self.publishing.add(topic, copy).await?;
-                if sent <= doubtful {
-                    self.publishing.flush().await?;
-                    if original.missing.load(Ordering::Relaxed) > total - sent {
-                        break;
-                    }
-                }
-            }
-            Ok(false)
+            Ok(Fate::Decided)
         })
+    }
+
+    /// Sends the copies of one dead letter. `places` has the room that was reserved for them.
+    async fn send_copies(
+        &mut self,
+        queue: &Queue,
+        mut letters: Vec<MessageCopy>,
+        mut places: Vec<(TopicId, Reservation)>,
+        original: Arc<Original>,
+    ) -> Result<(), BrokerError> {
+        // If one queue refuses its copy, the original returns, and the others would get one more each time.
+        let mut doubtful = 0;
+        if letters.len() > 1 && (original.held.is_some() || original.confirmation.is_some()) {
+            for MessageCopy { topic, record, .. } in &letters {
+                if let Err(error) = check_schemas(self.broker(), topic.id, std::slice::from_ref(record)).await {
+                    tracing::warn!(queue = %queue.name, %error, "a dead letter stays in its queue");
+                    return Ok(());
+                }
+            }
+            doubtful = self.put_doubtful_first(&mut letters);
+        }
+        let total = letters.len();
+        for (sent, MessageCopy { topic, record, needs_upkeep }) in (1..).zip(letters) {
+            let place = places.extract_if(.., |(target, _)| *target == topic.id).next();
+            let copy = Outgoing {
+                tag: None,
+                record,
+                original: Some(Arc::clone(&original)),
+                needs_upkeep,
+                // Other dead letters are stored even if their queue is full. Rejecting them would lose them.
+                _reservation: place.map(|(_, place)| place).unwrap_or_default(),
+            };
+            self.publishing.add(topic, copy).await?;
+            if sent <= doubtful {
+                self.publishing.flush().await?;
+                if original.missing.load(Ordering::Relaxed) > total - sent {
+                    break;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether a dead letter has copies, and all their queues have room. Reserves it in `places`.
@@ -248,7 +265,7 @@ impl DeadLetters {
         // A queue that is full of its own stranded messages could never take them back.
         for MessageCopy { topic, record, .. } in letters.iter().filter(|letter| letter.topic.id != source.topic)
         {
-            let Some(target) = self.broker.queues().queue_of_topic(topic.id) else { continue };
+            let Some(target) = self.broker().queues().queue_of_topic(topic.id) else { continue };
             if self.full.is_some_and(|(full, at)| full == topic.id && at.elapsed() < FULL_FOR) {
                 return false;
             }
@@ -266,7 +283,7 @@ impl DeadLetters {
     /// Moves the copies that may be too large for their queues to the front, the tightest limit first, and counts them.
     /// Only the leader of a queue can tell for sure.
     fn put_doubtful_first(&self, letters: &mut [MessageCopy]) -> usize {
-        let limit = |letter: &MessageCopy| self.broker.queues().message_bytes_max(letter.topic.id);
+        let limit = |letter: &MessageCopy| self.broker().queues().message_bytes_max(letter.topic.id);
         letters.sort_by_cached_key(limit);
         letters
             .iter()

@@ -43,7 +43,7 @@ pub struct Delivery {
 impl QueueSession {
     /// Returns a deliverer for this client.
     pub fn deliverer(&self) -> Deliverer {
-        let dead_letters = DeadLetters::new(Arc::clone(&self.broker), self.engine.clone());
+        let dead_letters = DeadLetters::new(self.engine.clone());
         Deliverer { queues: self.clone(), dead_letters, meter: self.session.meter(Transfer::Consume) }
     }
 }

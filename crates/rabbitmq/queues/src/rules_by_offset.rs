@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::api_messages::add_error;
-use crate::dead_letters::{DeadLetters, RETRY_AFTER};
+use crate::dead_letters::{DeadLetters, Fate, RETRY_AFTER};
 use crate::message::{read_record, read_stored};
 use crate::traffic::QueueCounters;
 use crate::when_to_dead_letter::{Attempt, death_before_delivery};
@@ -97,7 +97,7 @@ impl RulesByOffset {
         results: &mpsc::UnboundedSender<(u64, bool)>,
         outcomes: &mut [Outcome],
     ) -> Result<(), BrokerError> {
-        let mut dead_letters = DeadLetters::new(Arc::clone(&self.engine.0.broker), self.engine.clone());
+        let mut dead_letters = DeadLetters::new(self.engine.clone());
         let mut records: VecDeque<v1::Record> = VecDeque::new();
         for (id, (offset, death)) in (0..).zip(deaths.iter().copied()) {
             let confirmation = Confirmation { id, results: results.clone() };
@@ -121,7 +121,9 @@ impl RulesByOffset {
             let Some(record) = records.pop_front_if(|record| record.offset == Some(offset.0)) else { continue };
             let mut message = read_record(record, &self.queue.name);
             add_error(&mut message, &self.error);
-            if dead_letters.publish(&self.queue, message, None, death, Some(confirmation)).await? {
+            if dead_letters.publish(&self.queue, message, None, death, Some(confirmation)).await?
+                == Fate::Stranded
+            {
                 outcomes[id as usize] = Outcome::Stranded(death);
             }
         }

@@ -164,7 +164,7 @@ impl QueueUpkeep {
     }
 
     async fn watch(&mut self, mut changes: watch::Receiver<Arc<Queue>>) -> Result<(), BrokerError> {
-        let mut dead_letters = DeadLetters::new(Arc::clone(&self.broker), self.engine.clone());
+        let mut dead_letters = DeadLetters::new(self.engine.clone());
         loop {
             // Both futures are boxed, so that the task of an idle queue does not reserve memory for them.
             let woken = Box::pin(self.broker.groups().wait_for_upkeep(&self.group, upkeep_member())).await?;

@@ -155,17 +155,19 @@ impl Queue {
         }
     }
 
-    /// Returns whether a dead letter without a route stays in the queue. As in RabbitMQ, the strategy needs a queue that
-    /// rejects new messages when it is full, because nothing else would limit these dead letters.
-    pub fn keeps_unrouted_dead_letters(&self) -> bool {
-        is_at_least_once(self.setting(STRATEGY)) && self.properties.options.overflow != Overflow::DropHead
+    /// Returns whether a dead letter stays in the queue while it has no route or no room. As in RabbitMQ, the strategy needs
+    /// a queue that rejects new messages when it is full, because nothing else would limit these dead letters.
+    pub fn strands_dead_letters(&self) -> bool {
+        let options = &self.properties.options;
+        options.dead_letter_exchange.is_some()
+            && options.overflow != Overflow::DropHead
+            && is_at_least_once(self.setting(STRATEGY))
     }
 
-    /// Refuses a repeated declaration that asks for `at-least-once` if the queue was declared without it. The metadata
-    /// does not compare the strategy, because released nodes do not.
+    /// Compares the strategy of a repeated declaration. The metadata does not, because released nodes do not.
     ///
     /// # Errors
-    /// Returns the error for any other setting that differs.
+    /// Returns an error if the declaration asks for `at-least-once`, and the queue was declared without it.
     pub fn check_strategy(&self, declared: &Arguments) -> Result<(), RoutingError> {
         // Versions without stored arguments have accepted the same declaration.
         let may_have_it = is_at_least_once(self.setting(STRATEGY)) || self.properties.arguments.is_empty();
