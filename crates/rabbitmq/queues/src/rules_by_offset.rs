@@ -62,6 +62,10 @@ impl RulesByOffset {
         self.queue.properties.options.dead_letter_exchange.is_some()
     }
 
+    pub(crate) fn queue(&self) -> &Queue {
+        &self.queue
+    }
+
     /// Returns why a message must not be delivered, or `None` if it may be.
     pub(crate) fn death_before_delivery(&self, record: &Record, returns: u32) -> Option<Death> {
         let properties = read_stored(record, &self.queue.name).content.properties;

@@ -1,6 +1,6 @@
 //! Three nodes in simulated time, for scenarios that wait for elections, leases or deadlines between nodes.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use highwater_server::NodeConfig;
@@ -36,7 +36,7 @@ impl SimulatedCluster {
 
     /// Starts a node with the disk and the addresses of its id.
     pub(crate) async fn start_node(&self, id: u8) -> Simulated {
-        let own = |first: SocketAddr| SocketAddr::from(([127, 0, 0, id], first.port()));
+        let own = |first: SocketAddr| SocketAddr::new(machine(id), first.port());
         let change = |first: NodeConfig| NodeConfig {
             node: NodeId(id.into()),
             grpc: own(first.grpc),
@@ -45,6 +45,20 @@ impl SimulatedCluster {
             ..first
         };
         let (disk, clock) = (&self.disks[usize::from(id - 1)], Arc::new(Running(self.began)));
-        Box::pin(Simulated::start_on(self.network.clone(), disk, Arc::clone(&self.random), clock, change)).await
+        let network = self.network.seen_from(machine(id));
+        Box::pin(Simulated::start_on(network, disk, Arc::clone(&self.random), clock, change)).await
     }
+
+    /// Keeps two nodes from reaching each other, until [`Self::heal`].
+    pub(crate) fn cut(&self, ids: [u8; 2]) {
+        self.network.cut(ids.map(machine));
+    }
+
+    pub(crate) fn heal(&self) {
+        self.network.heal();
+    }
+}
+
+fn machine(id: u8) -> IpAddr {
+    IpAddr::from([127, 0, 0, id])
 }

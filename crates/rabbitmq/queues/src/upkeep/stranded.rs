@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::QueueEngine;
 use crate::dead_letters::RETRY_AFTER;
+use crate::rules_by_offset::RulesByOffset;
 
 /// Attempts that store nothing take at most a tenth of the time.
 const REST_PER_WORK: u32 = 9;
@@ -58,11 +59,15 @@ impl StrandedLetters {
                 woken.woken().await;
                 return Ok(());
             }
-            if !std::mem::replace(has_warned, true) {
+            if !std::mem::replace(has_warned, true)
+                && let Some(rules) = self.rules()
+            {
                 tracing::warn!(
-                    queue = %self.group,
-                    "dead letters stay in their queue, because no other queue takes them; check that its dead-letter \
-                     exchange exists, and routes them to a queue that has room and is not part of a cycle"
+                    queue = %rules.queue().name,
+                    vhost = rules.queue().host.as_str(),
+                    "dead letters stay in their queue, because no other queue has stored them; check that its \
+                     dead-letter exchange exists, and routes them to a queue that has a leader and room, and is not \
+                     part of a cycle"
                 );
             }
             let next_round = began + wasted + (wasted * REST_PER_WORK).clamp(RETRY_AFTER, REST_MAX);
@@ -72,11 +77,19 @@ impl StrandedLetters {
         }
     }
 
+    /// Returns `None` if the queue was deleted.
+    fn rules(&self) -> Option<RulesByOffset> {
+        self.engine.rules_by_offset(&self.group, self.partition)
+    }
+
     /// Returns whether all the messages stay for lack of a route or of room.
     async fn store(&self, Stranded { records, epoch, .. }: Stranded) -> Result<bool, BrokerError> {
         let (group, consumer, partition) = (self.group.clone(), stranded_member(), self.partition);
-        // Otherwise, the queue was deleted.
-        let Some(rules) = self.engine.rules_by_offset(&group, partition) else { return Ok(true) };
+        if !self.rules().is_some_and(|rules| rules.queue().strands_dead_letters()) {
+            // These rules can discard a message. The node that has stranded it may know newer ones.
+            self.engine.0.broker.cluster().refresh().await?;
+        }
+        let Some(rules) = self.rules() else { return Ok(true) };
         let tried = rules.store_dead_letters(&records).await;
         let mut outcomes = Vec::new();
         for ((offset, _), outcome) in
