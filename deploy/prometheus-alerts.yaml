@@ -179,6 +179,14 @@ groups:
           summary: "up to {{ $value }} messages of queue {{ $labels.queue }}{{ with $labels.vhost }} in host {{ . }}{{ end }} wait behind an open transaction"
           description: "`highwater transaction list` shows the transaction. Restart its producer, or abort it if that is gone for good."
 
+      - alert: HighwaterDeadLettersStranded
+        expr: max by (vhost, queue) (highwater_queue_stranded_messages) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} dead letters cannot leave queue {{ $labels.queue }}{{ with $labels.vhost }} in host {{ . }}{{ end }}"
+          description: "Check that its dead-letter exchange exists, and routes them to a queue that has room. Until then, they count towards the maximum length of their own queue."
+
       - alert: HighwaterQueueFallsBehind
         expr: max by (vhost, queue) (highwater_queue_oldest_message_seconds) > 3600 and sum by (vhost, queue) (highwater_queue_consumers) > 0
         for: 10m

@@ -92,6 +92,8 @@ fn expired_messages_without_a_route_fill_their_queue_and_outlast_a_restart() {
             put(&mut queues, "jobs", &["late"; 100]).await;
         }
         until_length(&mut queues, "jobs", 0, COUNT).await;
+        let (_, metrics) = node.http("/metrics").await;
+        assert!(metrics.contains(&format!("highwater_queue_stranded_messages{{queue=\"jobs\"}} {COUNT}\n")));
         client.confirm().await;
         client.publish("jobs", "too many").await;
         assert_eq!(client.rejected().await, [1]);

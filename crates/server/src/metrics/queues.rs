@@ -71,6 +71,12 @@ pub(super) fn families(
             &|queue| queue.length.held,
         ),
         gauge(
+            "highwater_queue_stranded_messages",
+            "Number of the held messages whose dead letters wait for a route or for room, in each queue \
+             coordinated by this node, by queue.",
+            &|queue| queue.stranded,
+        ),
+        gauge(
             "highwater_queue_consumers",
             "Number of consumers of each queue coordinated by this node, by queue.",
             &|queue| queue.length.consumers,
@@ -161,6 +167,7 @@ mod tests {
             queue: name.into(),
             topic: TopicId(Uuid::from_u128(topic)),
             length: QueueLength { waiting, held: 2, consumers: 1 },
+            stranded: 0,
         };
         let queues = [queue("busy", 1, 7), queue("empty", 2, 0), queue("new", 3, 1)];
         let oldest = [1, 2].map(|topic| (TopicId(Uuid::from_u128(topic)), TimestampMs(5000)));

@@ -47,6 +47,8 @@ pub struct QueueMetrics {
     pub topic: TopicId,
     /// Number of messages and consumers.
     pub length: QueueLength,
+    /// Number of the held messages whose dead letters wait for a route or for room.
+    pub stranded: u64,
 }
 
 impl ConsumerGroups {
@@ -75,11 +77,13 @@ impl ConsumerGroups {
                 let measure = |group: &GroupName| {
                     let (queue, partition, log_end) = queues.get(group)?;
                     let length = coordinator.queue_length(group, *partition, *log_end)?;
+                    let ledger = coordinator.state().share_group(group)?.ledger(*partition)?;
                     Some(QueueMetrics {
                         host: queue.host.clone(),
                         queue: Arc::clone(&queue.name),
                         topic: partition.topic,
                         length,
+                        stranded: ledger.stranded().len() as u64,
                     })
                 };
                 groups.filter_map(measure).collect()
