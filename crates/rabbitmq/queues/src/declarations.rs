@@ -1,14 +1,21 @@
 //! Declares exchanges and queues, and binds them, if the client may.
 
+use std::time::Duration;
+
 use futures_util::future::BoxFuture;
 use highwater_broker::{QueueError, QueueOnTopic};
 use highwater_gateway::to;
 use highwater_routing::{
-    Arguments, Binding, DEFAULT_EXCHANGE, Destination, ExchangeProperties, QUORUM_DELIVERY_LIMIT, QueueOptions,
-    QueueProperties, RoutingError,
+    Arguments, Binding, DEFAULT_EXCHANGE, Destination, ExchangeProperties, QUORUM_DELIVERY_LIMIT, Queue,
+    QueueOptions, QueueProperties, RoutingError,
 };
+use highwater_types::LogThrottle;
+use tokio::time::Instant;
 
 use crate::{QueueGrant, QueueSession};
+
+/// Some clients declare their queue before each message.
+static IGNORED_STRATEGIES: LogThrottle = LogThrottle::new(Duration::from_secs(60));
 
 /// A queue as RabbitMQ's clients declare it.
 #[derive(Debug, Clone, Default)]
@@ -102,7 +109,7 @@ impl QueueSession {
                 }
                 declared => declared?,
             };
-            declared.queue.check_strategy(&properties.arguments)?;
+            check_strategy(&declared.queue, &properties.arguments)?;
             // Below feature level 19, the controller does not set the limit. Without a dead-letter exchange, the limit would
             // drop a confirmed message.
             let options = &declared.queue.properties.options;
@@ -151,4 +158,21 @@ impl QueueSession {
         }
         error
     }
+}
+
+/// Refuses a strategy that the queue does not have. Where released versions have accepted it, tells the operator instead.
+fn check_strategy(queue: &Queue, declared: &Arguments) -> Result<(), RoutingError> {
+    queue.check_strategy(declared)?;
+    if queue.lacks_strategy_of(declared)
+        && let Some(suppressed) = IGNORED_STRATEGIES.try_log(Instant::now())
+    {
+        tracing::warn!(
+            queue = %queue.name,
+            vhost = queue.host.as_str(),
+            suppressed,
+            "a client asks for at-least-once dead letters, but its queue has no stored arguments, and drops dead \
+             letters without a route; give it a policy with dead-letter-strategy=at-least-once"
+        );
+    }
+    Ok(())
 }

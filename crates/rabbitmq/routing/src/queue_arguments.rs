@@ -164,14 +164,20 @@ impl Queue {
             && is_at_least_once(self.setting(STRATEGY))
     }
 
+    /// Returns whether a declaration asks for `at-least-once`, and the queue does not have it.
+    pub fn lacks_strategy_of(&self, declared: &Arguments) -> bool {
+        is_at_least_once(declared.get(STRATEGY))
+            && !is_at_least_once(self.setting(STRATEGY))
+            && !self.is_stream()
+    }
+
     /// Compares the strategy of a repeated declaration. The metadata does not, because released nodes do not.
     ///
     /// # Errors
     /// Returns an error if the declaration asks for `at-least-once`, and the queue was declared without it.
     pub fn check_strategy(&self, declared: &Arguments) -> Result<(), RoutingError> {
         // Versions without stored arguments have accepted the same declaration.
-        let may_have_it = is_at_least_once(self.setting(STRATEGY)) || self.properties.arguments.is_empty();
-        if may_have_it || self.is_stream() || !is_at_least_once(declared.get(STRATEGY)) {
+        if !self.lacks_strategy_of(declared) || self.properties.arguments.is_empty() {
             return Ok(());
         }
         Err(RoutingError::Different {
