@@ -1,7 +1,5 @@
 //! The last step before a client gets a message: its rights, its quota, and whether the message is still alive.
 
-use std::sync::Arc;
-
 use highwater_access::Transfer;
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::{Death, ShareDelivery};
