@@ -39,7 +39,6 @@ mod error;
 mod fixtures;
 mod groups;
 mod leaders;
-mod node_fault;
 mod node_report;
 mod options;
 mod partitions;
@@ -71,6 +70,7 @@ pub use groups::{
     CommitOffsets, ConsumerGroups, FetchedOffset, GroupDescription, GroupRange, GroupSummary, Heartbeat,
     NewOffset, OffsetReader, QueueMetrics, ShareGroupDescription, ShareProgress,
 };
+pub use highwater_consensus::NodeFault;
 pub use highwater_controller::{
     AccessRecords, ChangedDefaults, NodeMode, RestoreTime, SettingsRecords, SettingsScope,
 };
@@ -80,8 +80,7 @@ pub use highwater_partition::{
 };
 pub use highwater_storage::StoreMetrics;
 pub use highwater_transactions::TransactionFilter;
-pub use node_fault::NodeFault;
-pub use node_report::{NodeReport, ReplicaRole, ReplicaState, TlsReport};
+pub use node_report::{NodeReport, ReplicaRole, ReplicaState, StopPhase, TlsReport};
 pub use options::{BrokerOptions, ExternalAddresses};
 pub use partitions::{
     BatchCache, ByteBudget, BytesPermit, EndWatch, EndWatcher, Location, NewRecords, OutboundBudget,

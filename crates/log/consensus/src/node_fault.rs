@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use highwater_consensus::{ClockFault, ClockReference, DiskFault, Link, MachineFaults};
 use highwater_types::NodeId;
 use highwater_types::wording::span;
+
+use crate::{ClockFault, ClockReference, DiskFault, Link, MachineFaults};
 
 const DISK_HUNG: &str = "disk_hung";
 const DISK_SLOW: &str = "disk_slow";
@@ -35,7 +36,8 @@ impl NodeFault {
         Self { kind: kind.to_owned(), message, next: next.into() }
     }
 
-    pub(crate) fn all(node: NodeId, faults: MachineFaults) -> Vec<Self> {
+    /// Describes each fault that a node has found in its machine.
+    pub fn all(node: NodeId, faults: MachineFaults) -> Vec<Self> {
         let disk = faults.disk.map(|fault| Self::disk(node, fault));
         let clock = faults.clock.map(|fault| Self::clock(node, fault));
         let broken_links = faults.links.into_iter().map(Self::link);
@@ -86,7 +88,8 @@ impl NodeFault {
         Self::new(CLOCK_WRONG, format!("the clock of node {node} is {distance} {side} {other}"), next)
     }
 
-    pub(crate) fn link(Link { from, to }: Link) -> Self {
+    /// Describes a link that carries nothing.
+    pub fn link(Link { from, to }: Link) -> Self {
         Self::new(
             LINK_BROKEN,
             format!("node {from} cannot reach node {to}, although both are running"),
@@ -115,7 +118,7 @@ impl NodeFault {
     }
 
     /// The other figures of a node's report describe only the disk of its data directory.
-    pub(crate) fn full_journal_disk(node: NodeId) -> Self {
+    pub fn full_journal_disk(node: NodeId) -> Self {
         Self::new(
             DISK_FULL,
             format!("the journal's disk of node {node} is full"),
@@ -124,7 +127,8 @@ impl NodeFault {
         )
     }
 
-    pub(crate) fn memory(node: NodeId, purpose: &str) -> Self {
+    /// Describes a budget of memory that has made clients wait.
+    pub fn memory(node: NodeId, purpose: &str) -> Self {
         Self::new(
             MEMORY_SHORT,
             format!("node {node} is short of memory for {purpose}"),
