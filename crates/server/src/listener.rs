@@ -5,7 +5,8 @@ pub(crate) mod peer_port;
 pub(crate) mod removed_nodes;
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::os::fd::AsFd as _;
 use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream};
@@ -13,6 +14,7 @@ use futures_util::{Stream, StreamExt as _};
 use highwater_listener::connection::{ClientStream, Connection};
 use highwater_listener::connection_limit::{Slots, limited};
 use highwater_storage::disk::{Disk as _, RealDisk};
+use highwater_system::os::accept_ipv4_too;
 use highwater_tls::{Application, NodeTls, PlainClients};
 use highwater_types::limits;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -98,7 +100,15 @@ impl Listener {
 
 /// Takes the longest backlog that the system allows, because all clients of a failed node arrive at once.
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    let socket = match address.ip() {
+        IpAddr::V4(_) => TcpSocket::new_v4()?,
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => match TcpSocket::new_v6() {
+            Ok(socket) => accept_ipv4_too(socket.as_fd()).map(|()| socket)?,
+            // `[::]` stands for all addresses, also where the kernel has no IPv6.
+            Err(_) => return listen(SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), address.port())),
+        },
+        IpAddr::V6(_) => TcpSocket::new_v6()?,
+    };
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(u16::MAX.into())

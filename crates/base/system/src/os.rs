@@ -17,7 +17,8 @@ pub use linux::*;
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]
 pub use portable::*;
 pub use posix::{
-    TerminalSize, effective_user_id, enable_keepalive, process_exists, terminal_size, thread_cpu_time,
+    TerminalSize, accept_ipv4_too, effective_user_id, enable_keepalive, process_exists, terminal_size,
+    thread_cpu_time,
 };
 
 /// Whether this module exports the portable functions. A test of what only Linux can do has to ask.

@@ -140,7 +140,7 @@ impl<IO: ClientStream> ClientStream for Sniffed<IO> {
 
 impl ClientStream for TcpStream {
     fn peer(&self) -> Option<SocketAddr> {
-        self.peer_addr().ok()
+        self.peer_addr().ok().map(canonical)
     }
 
     fn plain_socket(&self) -> Option<&TcpStream> {
@@ -152,6 +152,11 @@ impl ClientStream for TcpStream {
         *self = Self::from_std(socket.into())?;
         Ok(())
     }
+}
+
+/// A socket for both protocols shows an IPv4 address as `::ffff:10.0.0.1`, which no rule or person expects.
+fn canonical(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
 }
 
 impl ClientStream for UnixStream {
@@ -351,7 +356,7 @@ impl<IO: ClientStream> Connection<IO> {
 
     /// Returns the address at which the client has reached this node, if it uses TCP.
     pub fn local_address(&mut self) -> Option<SocketAddr> {
-        self.io.tcp_socket()?.local_addr().ok()
+        self.io.tcp_socket()?.local_addr().ok().map(canonical)
     }
 
     /// Returns who is connected, and the means to close the connection.

@@ -40,6 +40,11 @@ pub fn process_exists(pid: u32) -> bool {
     process_id(pid).and_then(test_kill_process) != Err(Errno::SRCH)
 }
 
+/// Lets an IPv6 socket that is not bound yet accept IPv4 too, whatever the system's default is.
+pub fn accept_ipv4_too(socket: BorrowedFd<'_>) -> io::Result<()> {
+    Ok(sockopt::set_ipv6_v6only(socket, false)?)
+}
+
 /// Makes the kernel probe a connection that has been silent for `idle`, and close it after `probes` unanswered probes.
 pub fn enable_keepalive(
     socket: BorrowedFd<'_>,
