@@ -237,6 +237,28 @@ impl Admin {
         }
     }
 
+    /// Describes several topics, without their watermarks. Leaves out those that do not exist. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster rejects the request for any of them, or is unreachable.
+    pub async fn describe_topics(&self, names: &[String]) -> Result<Vec<TopicDescription>, ClientError> {
+        /// Topics can have thousands of partitions, and a response is limited.
+        const TOPICS_PER_CALL: usize = 100;
+        let mut topics = Vec::new();
+        for names in names.chunks(TOPICS_PER_CALL) {
+            let request = DescribeTopicsRequest { names: names.to_vec(), ..Default::default() };
+            for result in self.cluster.describe_topics(request).await?.results {
+                match result.result.ok_or_else(|| self.protocol("no result for a topic"))? {
+                    describe_topics_result::Result::Topic(topic) => topics.push(topic),
+                    describe_topics_result::Result::Error(detail)
+                        if detail.error_code() == Some(ErrorCode::UnknownTopicOrPartition) => {}
+                    describe_topics_result::Result::Error(detail) => return Err(detail.into()),
+                }
+            }
+        }
+        Ok(topics)
+    }
+
     /// Describes the cluster and its nodes. Cancel-safe.
     ///
     /// # Errors

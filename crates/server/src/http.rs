@@ -186,8 +186,8 @@ pub(crate) fn console_url(config: &NodeConfig, listening: SocketAddr) -> Option<
     let scheme = if is_local || config.tls.certificate.is_none() { "http" } else { "https" };
     let advertised =
         config.advertised_grpc.as_deref().filter(|_| !is_local).and_then(|address| address.rsplit_once(':'));
-    let address =
-        advertised.map_or_else(|| listening.to_string(), |(host, _)| format!("{host}:{}", listening.port()));
+    let host = advertised.map(|(host, _)| host).or(listening.ip().is_unspecified().then_some("localhost"));
+    let address = host.map_or_else(|| listening.to_string(), |host| format!("{host}:{}", listening.port()));
     config.http_api.then(|| format!("{scheme}://{address}/").into())
 }
 

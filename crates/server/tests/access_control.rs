@@ -48,7 +48,7 @@ const CLERK: Client = Client::User("clerk");
 
 /// The calls for which a login is enough. They list only what the user is allowed to see, or return only replies to the
 /// user's own requests, or a link with the user's own rights. `schemas.rs` tests the rights to a schema's id.
-const OPEN_TO_USERS: [&str; 16] = [
+const OPEN_TO_USERS: [&str; 17] = [
     "/highwater.v1.AccessService/CreateConsoleLink",
     "/highwater.v1.MonitorService/GetMetricHistory",
     "/highwater.v1.MonitorService/ListLags",
@@ -58,6 +58,7 @@ const OPEN_TO_USERS: [&str; 16] = [
     "/highwater.v1.AdminService/ListTopics",
     "/highwater.v1.GroupService/ListGroups",
     "/highwater.v1.QueueService/ListQueues",
+    "/highwater.v1.QueueService/ListQueueSettings",
     "/highwater.v1.QueueService/ReceiveReplies",
     "/highwater.v1.RabbitMqService/ListExchanges",
     "/highwater.v1.RabbitMqService/ListVirtualHosts",

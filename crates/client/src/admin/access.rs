@@ -1,8 +1,8 @@
 //! Administration of users, their certificates and access rules. All calls are safe to retry.
 
 use highwater_proto::v1::{
-    AccessRule, ChangeAccessRulesRequest, CreateConsoleLinkRequest, DeleteUserRequest, ListAccessRulesRequest,
-    ListUsersRequest, RevokeCertificatesRequest, SetUserRequest,
+    AccessRule, ChangeAccessRulesRequest, CheckPasswordRequest, CreateConsoleLinkRequest, DeleteUserRequest,
+    ListAccessRulesRequest, ListUsersRequest, RevokeCertificatesRequest, SetUserRequest,
 };
 use highwater_types::TimestampMs;
 
@@ -38,6 +38,19 @@ impl Admin {
         let response = self.cluster.connections.call_any(call).await?;
         self.cluster.saw_metadata_version(response.metadata_version);
         Ok(())
+    }
+
+    /// Returns whether a user has this password. Needs the right to set it. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster rejects the request or is unreachable.
+    pub async fn has_password(&self, name: &str, password: &str) -> Result<bool, ClientError> {
+        let request = CheckPasswordRequest { name: name.to_owned(), password: password.to_owned() };
+        let call = |server: Server| {
+            let request = request.clone();
+            async move { server.access().check_password(request).await }
+        };
+        Ok(self.cluster.connections.call_any(call).await?.is_current)
     }
 
     /// Deletes a user.

@@ -6,11 +6,12 @@
 use std::future::Future;
 
 use highwater_proto::v1::{
-    AlterClusterSettingsRequest, AlterClusterSettingsResponse, ApplyReassignmentRequest,
-    ApplyReassignmentResponse, CancelReassignmentsRequest, CancelReassignmentsResponse, ConfigEntry,
-    DescribeClusterSettingsRequest, DescribeNodeRequest, DescribeNodeResponse, GetClusterStatusRequest,
-    GetClusterStatusResponse, ListReassignmentsRequest, ListReassignmentsResponse, PlanReassignmentRequest,
-    PlanReassignmentResponse, RemoveNodeRequest, RemoveNodeResponse, ReplaceNodeRequest, ReplaceNodeResponse,
+    AdvertiseRequest, AdvertiseResponse, AlterClusterSettingsRequest, AlterClusterSettingsResponse,
+    ApplyReassignmentRequest, ApplyReassignmentResponse, CancelReassignmentsRequest,
+    CancelReassignmentsResponse, ConfigEntry, DescribeClusterSettingsRequest, DescribeNodeRequest,
+    DescribeNodeResponse, GetClusterStatusRequest, GetClusterStatusResponse, ListReassignmentsRequest,
+    ListReassignmentsResponse, PlanReassignmentRequest, PlanReassignmentResponse, PrepareStopRequest,
+    PrepareStopResponse, RemoveNodeRequest, RemoveNodeResponse, ReplaceNodeRequest, ReplaceNodeResponse,
     SetNodeModeRequest, SetNodeModeResponse, TransferLeaderRequest, TransferLeaderResponse,
     UnpinPartitionsRequest, UnpinPartitionsResponse, plan_reassignment_request,
 };
@@ -80,6 +81,21 @@ impl Admin {
         /// Sets settings of the cluster, or resets them to their defaults.
         alter_cluster_settings, AlterClusterSettingsRequest, AlterClusterSettingsResponse
     );
+
+    repeatable!(
+        /// Changes the address that a single node tells the clients of its external Kafka listener.
+        advertise, AdvertiseRequest, AdvertiseResponse
+    );
+
+    /// Tells the current server that it is about to be stopped, and returns what that still waits for. Give the client
+    /// only this server, and use it for nothing else. Safe to retry.
+    ///
+    /// # Errors
+    /// Returns an error if the node rejects the request or is unreachable.
+    pub async fn prepare_stop(&self) -> Result<PrepareStopResponse, ClientError> {
+        let call = |server: Server| async move { server.admin().prepare_stop(PrepareStopRequest {}).await };
+        self.cluster.connections.call_once(call).await
+    }
 
     /// Returns the settings of the cluster that can be changed while it runs. Cancel-safe.
     ///

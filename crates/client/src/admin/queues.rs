@@ -6,8 +6,8 @@ use std::time::Duration;
 use highwater_proto::v1::{
     AlterQueueRequest, CreateQueueRequest, DeletePolicyRequest, DeleteQueueRequest, DescribeQueueRequest,
     DescribeQueueResponse, ErrorDetail, ImportMessagesRequest, ImportMessagesResponse, ListPoliciesRequest,
-    ListQueuesRequest, PurgeQueueRequest, Queue, QueueLimit, QueueOverflow, QueuePolicy, RedriveQueueRequest,
-    RedriveQueueResponse, SetPolicyRequest,
+    ListQueueSettingsRequest, ListQueuesRequest, PurgeQueueRequest, Queue, QueueLimit, QueueOverflow,
+    QueuePolicy, QueueSettings, RedriveQueueRequest, RedriveQueueResponse, SetPolicyRequest,
 };
 use highwater_types::ErrorCode;
 use parking_lot::Mutex;
@@ -274,6 +274,23 @@ impl Admin {
             ..Default::default()
         })
         .await
+    }
+
+    /// Lists the queues of all virtual hosts with their own settings, ordered by host and name. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster rejects the request or is unreachable.
+    pub async fn list_queue_settings(&self) -> Result<Vec<QueueSettings>, ClientError> {
+        let (mut queues, mut page_token) = (Vec::new(), String::new());
+        loop {
+            let page = call!(self, list_queue_settings, ListQueueSettingsRequest { page_token })?;
+            let is_last = page.queues.is_empty() || page.next_page_token.is_empty();
+            queues.extend(page.queues);
+            page_token = page.next_page_token;
+            if is_last {
+                return Ok(queues);
+            }
+        }
     }
 
     /// Returns the virtual host that a request names, or else that of the client.

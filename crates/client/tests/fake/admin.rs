@@ -169,6 +169,14 @@ impl AdminService for FakeNode {
         not_here()
     }
 
+    async fn prepare_stop(&self, _: Request<v1::PrepareStopRequest>) -> Answer<v1::PrepareStopResponse> {
+        not_here()
+    }
+
+    async fn advertise(&self, _: Request<v1::AdvertiseRequest>) -> Answer<v1::AdvertiseResponse> {
+        not_here()
+    }
+
     async fn replace_node(&self, _: Request<v1::ReplaceNodeRequest>) -> Answer<v1::ReplaceNodeResponse> {
         not_here()
     }

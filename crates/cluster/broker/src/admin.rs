@@ -17,6 +17,7 @@ mod metrics;
 mod node_report;
 mod nodes;
 mod partition_problems;
+mod prepare_stop;
 mod presence;
 mod reassignments;
 mod remove_node;
@@ -46,6 +47,8 @@ pub use metadata_quorum::{MetadataQuorum, MetadataReplica};
 pub use metrics::{ReplicationMetrics, TopicMetrics};
 pub use nodes::{NodeDescription, NodeProgress, StuckPartition};
 use partition_problems::ClusterReports;
+use prepare_stop::AnnouncedStop;
+pub use prepare_stop::StopProgress;
 use presence::Presence;
 pub use reassignments::{
     PlannedMove, PlannedReassignment, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress,
@@ -66,6 +69,7 @@ pub struct Admin {
     /// Start time of the node, on the monotonic clock.
     started_at: Instant,
     presence: Presence,
+    announced_stop: AnnouncedStop,
     stopping: CancellationToken,
     /// Function that reports the state of this node's certificate and connections
     /// ([`NodeReport::tls`](crate::NodeReport::tls)). Unset on a node without TLS.
@@ -93,6 +97,7 @@ impl Admin {
             random,
             started_at,
             presence: Presence::default(),
+            announced_stop: AnnouncedStop::default(),
             stopping,
             tls,
             memory_shortage: OnceLock::new(),

@@ -31,6 +31,7 @@ use highwater_consumer_groups::TopicPartitions;
 use highwater_controller::{FeatureLevel, MetadataCommand, MetadataImage, NodeMode, NodeRegistration};
 use highwater_routing::NodeProcess;
 use highwater_types::{Clock, ClusterId, Gather as _, Incarnation, NodeId, ProcessEpoch, TimestampMs, TopicId};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -54,13 +55,15 @@ pub const CLIENT_LISTENER: &str = "grpc";
 /// Name of the peer listener in node registrations.
 pub const PEER_LISTENER: &str = "peer";
 /// Name of the gRPC address for clients outside the node's network.
-const EXTERNAL_CLIENT_LISTENER: &str = "grpc_external";
+pub(crate) const EXTERNAL_CLIENT_LISTENER: &str = "grpc_external";
 
 /// The cluster's metadata and nodes.
 pub struct Cluster {
     id: ClusterId,
     /// Registration of this node. `registered_at` and `feature_level_newest` are updated for each request.
     own: NodeRegistration,
+    /// Replaces the address of the external Kafka listener in `own`.
+    kafka_external_address: Mutex<Option<String>>,
     /// Whether this node bootstraps the cluster if no metadata exists yet.
     is_founder: bool,
     has_bucket: bool,
@@ -98,6 +101,7 @@ impl Cluster {
         Ok(Arc::new(Self {
             id: options.cluster,
             own: own_registration(options),
+            kafka_external_address: Mutex::default(),
             is_founder: options.founder,
             has_bucket: options.bucket.is_some(),
             seeds: options.seeds.clone(),

@@ -54,7 +54,7 @@ pub use admin::{
     Admin, Balancing, CatchUp, ClusterStatus, LogDirectory, MetadataQuorum, MetadataReplica, MovingPartition,
     NodeDescription, NodeProgress, NodeStatus, PartitionProblem, PlannedMove, PlannedReassignment,
     PreferredElection, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaSize,
-    ReplicationMetrics, StopCheck, StuckPartition, TopicMetrics,
+    ReplicationMetrics, StopCheck, StopProgress, StuckPartition, TopicMetrics,
 };
 pub use backups::{
     BackupStatus, Backups, BucketReport, PointChoice, PointKind, RequestedPoint, RestoreMode, RestoreTopic,

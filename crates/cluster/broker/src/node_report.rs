@@ -43,6 +43,17 @@ pub struct NodeReport {
     pub failed: Vec<(PartitionId, String)>,
     /// Replicas that have no log although their partition has had a leader: new ones, and those of a replaced disk.
     pub empty: Vec<PartitionId>,
+    /// `None` unless somebody has announced that the node will be stopped.
+    pub stop_phase: Option<StopPhase>,
+}
+
+/// How far a node is in preparing its stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StopPhase {
+    /// It waits until the cluster can do without it.
+    Waiting,
+    /// It can stop at any moment, so no other node relies on it.
+    Leaving,
 }
 
 /// State of a node's certificate and connections.

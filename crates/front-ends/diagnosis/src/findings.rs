@@ -81,6 +81,8 @@ pub enum FindingKind {
     BackupOverdue,
     /// Restored topics still use the objects of their source, or have not returned to the nodes.
     RestoreCopying,
+    /// A node lacks an address for clients that other nodes have.
+    AddressMissing,
 }
 
 /// A problem or notice.
@@ -157,6 +159,7 @@ pub(crate) fn notices(status: &ClusterStatus) -> Vec<Finding> {
         found.extend(certificate_notice(node));
         found.extend(plain_connections(node));
         found.extend(mode_notice(node));
+        found.extend(missing_addresses(node, &status.nodes));
     }
     found.extend(status.backup.iter().flat_map(Backup::notices));
     if status.reassignments > 0 {
@@ -395,6 +398,26 @@ fn low_disk(node: &NodeView) -> Option<Finding> {
     let message = format!("the disk of node {} has {percent}% left", node.node_id);
     let next = "free some space, shorten a topic's retention, or add a node";
     Some(node_finding(FindingKind::DiskLow, node, message, next.to_owned()))
+}
+
+/// Clients connect to each partition's leader, so they need the same kind of address on every node.
+fn missing_addresses(node: &NodeView, all: &[NodeView]) -> Option<Finding> {
+    let lacks = |has: fn(&NodeView) -> bool| !has(node) && all.iter().any(has);
+    let kinds = [
+        ("advertise.kafka", lacks(|node| node.kafka_address.is_some())),
+        ("advertise.grpc_external", lacks(|node| node.external_address.is_some())),
+        ("advertise.kafka_external", lacks(|node| node.kafka_external_address.is_some())),
+    ];
+    let missing: Vec<&str> =
+        kinds.into_iter().filter(|(_, is_missing)| *is_missing).map(|(setting, _)| setting).collect();
+    let message = format!(
+        "node {} lacks {}, unlike other nodes: the clients of such an address cannot reach the partitions that it leads",
+        node.node_id,
+        missing.join(" and ")
+    );
+    let next = "give the node that setting and its listener, and restart it; `highwater cluster prepare --external` \
+                writes the external ones";
+    (!missing.is_empty()).then(|| node_finding(FindingKind::AddressMissing, node, message, next.to_owned()))
 }
 
 fn data_set_aside(node: &NodeView) -> Option<Finding> {

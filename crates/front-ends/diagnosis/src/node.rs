@@ -69,6 +69,11 @@ pub struct NodeView {
     pub address: String,
     pub peer_address: String,
     pub kafka_address: Option<String>,
+    /// Address for clients outside the node's network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_address: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kafka_external_address: Option<String>,
     pub incarnation: String,
     pub feature_level_supported: u32,
     /// What only half works on the node. These are also among the cluster's problems.
@@ -132,6 +137,8 @@ impl From<v1::NodeStatus> for NodeView {
             address: node.address.clone(),
             peer_address: node.peer_address.clone(),
             kafka_address: non_empty(&node.kafka_address),
+            external_address: non_empty(&node.external_address),
+            kafka_external_address: non_empty(&node.kafka_external_address),
             incarnation: node.incarnation.clone(),
             feature_level_supported: node.feature_level_supported,
             faults: report

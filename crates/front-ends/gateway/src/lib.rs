@@ -48,7 +48,8 @@ pub use highwater_broker::{
     PlannedReassignment, PointChoice, PointKind, PreferredElection, ProduceData, Produced, QueueError,
     ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize,
     ReplyMailbox, RestoreMode, RestoreTopic, Restored, SettingChanges, SettingsRecords, SettingsScope,
-    ShareProgress, StartAt, StopCheck, StuckPartition, Submission, TopicDescription, TopicRef, TopicSummary,
+    ShareProgress, StartAt, StopCheck, StopProgress, StuckPartition, Submission, TopicDescription, TopicRef,
+    TopicSummary,
 };
 pub use local_partitions::{FetchTurn, PartitionRead, PartitionWriter, TopicWriter};
 pub use message_limit::MessageLimit;

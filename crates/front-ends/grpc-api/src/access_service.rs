@@ -35,6 +35,17 @@ impl AccessService for Api {
         Ok(Response::new(v1::SetUserResponse { metadata_version }))
     }
 
+    async fn check_password(
+        &self,
+        request: Request<v1::CheckPasswordRequest>,
+    ) -> Result<Response<v1::CheckPasswordResponse>, Status> {
+        let session = self.session(&request);
+        let grant = session.grant(to::AlterCluster, "CheckPassword").map_err(status)?;
+        let v1::CheckPasswordRequest { name, password } = request.into_inner();
+        let is_current = grant.has_password(&name, password).await.map_err(status)?;
+        Ok(Response::new(v1::CheckPasswordResponse { is_current }))
+    }
+
     async fn delete_user(
         &self,
         request: Request<v1::DeleteUserRequest>,

@@ -2,6 +2,8 @@
 
 mod cluster_admin;
 
+use std::net::SocketAddr;
+
 use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::convert::node_report::count;
 use highwater_gateway::convert::topic_description::config;
@@ -12,6 +14,7 @@ use highwater_gateway::{
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_server::AdminService;
 use highwater_types::{Gather as _, NamePart, NodeId, limits};
+use http::uri::Authority;
 use tonic::{Request, Response, Status};
 
 use crate::Api;
@@ -193,9 +196,19 @@ impl AdminService for Api {
         request: Request<v1::DescribeClusterRequest>,
     ) -> Result<Response<v1::DescribeClusterResponse>, Status> {
         // Every client needs the addresses of the nodes, so a login is enough.
-        let version = request.into_inner().min_metadata_version;
-        self.gateway.cluster().wait_for_version(version).await.map_err(status)?;
-        let cluster = self.gateway.cluster().describe().map_err(status)?;
+        self.gateway
+            .cluster()
+            .wait_for_version(request.get_ref().min_metadata_version)
+            .await
+            .map_err(status)?;
+        let mut cluster = self.gateway.cluster().describe().map_err(status)?;
+        // A single node that advertises all its addresses is to be reached where the client has reached it already,
+        // also through a port that a container engine has chosen.
+        if let ([(_, own)], Some(dialled)) = (&cluster.nodes[..], request.extensions().get::<Authority>())
+            && own.parse::<SocketAddr>().is_ok_and(|own| own.ip().is_unspecified())
+        {
+            cluster.external_addresses = vec![(own.clone(), dialled.to_string())];
+        }
         let nodes = cluster.nodes.into_iter();
         let recoveries = cluster.recoveries.into_iter().map(|recovery| v1::ClusterRecovery {
             cluster_id_before: recovery.was.to_string(),
@@ -260,6 +273,25 @@ impl AdminService for Api {
         let removal = cluster_admin::removal(&request.into_inner()).map_err(status)?;
         let metadata_version = grant.remove_node(removal).await.map_err(status)?;
         Ok(Response::new(v1::RemoveNodeResponse { metadata_version }))
+    }
+
+    async fn prepare_stop(
+        &self,
+        request: Request<v1::PrepareStopRequest>,
+    ) -> Result<Response<v1::PrepareStopResponse>, Status> {
+        let session = self.session(&request);
+        let progress = session.grant(to::AlterCluster, "PrepareStop").map_err(status)?.prepare_stop().await;
+        Ok(Response::new(cluster_admin::stop_progress(session.cluster().identity().1, progress)))
+    }
+
+    async fn advertise(
+        &self,
+        request: Request<v1::AdvertiseRequest>,
+    ) -> Result<Response<v1::AdvertiseResponse>, Status> {
+        let session = self.session(&request);
+        let grant = session.grant(to::AlterCluster, "Advertise").map_err(status)?;
+        let advertised = grant.advertise_kafka_external(request.into_inner().kafka_external_address).await;
+        Ok(Response::new(v1::AdvertiseResponse { metadata_version: advertised.map_err(status)? }))
     }
 
     async fn replace_node(

@@ -48,6 +48,8 @@ pub(crate) use self::tracked_call::record_topic;
 /// streams on shutdown, so this layer ends them. Otherwise, one client with an open stream could delay the
 /// shutdown until the shutdown deadline.
 const LIBRARY_SERVICES: &str = "/grpc.";
+/// This handler needs the address that the client has dialled, which tonic does not pass on.
+const DESCRIBE_CLUSTER: &str = "/highwater.v1.AdminService/DescribeCluster";
 
 /// Tracks each call and limits the memory used by its request.
 #[derive(Clone)]
@@ -116,6 +118,11 @@ where
         let unary_permit: Arc<UnaryPermit> = Arc::new(Mutex::new(None));
         let aborted = RequestAborted::default();
         request.extensions_mut().insert(aborted.clone());
+        if request.uri().path() == DESCRIBE_CLUSTER
+            && let Some(dialled) = request.uri().authority().cloned()
+        {
+            request.extensions_mut().insert(dialled);
+        }
         let (method, lists) = (request.uri().clone(), LongLists::default());
         request.extensions_mut().insert(lists.clone());
         let deadline = Deadline::of(request.headers());

@@ -92,6 +92,13 @@ impl QueueService for Api {
         queues.list(request.into_inner()).await.map(Response::new).map_err(status)
     }
 
+    async fn list_queue_settings(
+        &self,
+        request: Request<v1::ListQueueSettingsRequest>,
+    ) -> Result<Response<v1::ListQueueSettingsResponse>, Status> {
+        self.queues(&request).list_settings(request.into_inner()).map(Response::new).map_err(status)
+    }
+
     async fn describe_queue(
         &self,
         request: Request<v1::DescribeQueueRequest>,

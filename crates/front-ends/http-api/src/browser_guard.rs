@@ -37,7 +37,7 @@ pub(crate) fn check_host(headers: &HeaderMap, names: &[String]) -> Result<(), Fa
     let host = authority.host();
     let mut known = names.iter().map(String::as_str).chain(["localhost"]);
     if host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-        || known.any(|name| name.eq_ignore_ascii_case(host))
+        || known.any(|name| name.eq_ignore_ascii_case(host) || (name == "*" && !host.contains('.')))
     {
         return Ok(());
     }

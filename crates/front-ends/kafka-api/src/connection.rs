@@ -19,6 +19,7 @@
 //! commit their offsets or leave their group, and exit at once.
 
 use std::io::ErrorKind;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -111,17 +112,17 @@ type ReceivedMemory = Option<BytesPermit>;
 
 /// Serves a connection until the client closes it, the node shuts down, or an error occurs.
 pub(crate) async fn serve<IO: ClientStream>(
-    connection: Connection<IO>,
+    mut connection: Connection<IO>,
     handler: Arc<Handler>,
     budgets: Budgets,
     stopping: CancellationToken,
 ) {
     let info = connection.info();
-    let peer = info.peer;
+    let (peer, local) = (info.peer, connection.local_address().map(|local| local.ip()));
     let (reader, writer) = split(connection);
     let stats = Arc::clone(&handler.stats);
     let frames = FrameReader::new(reader, budgets.inbound, handler.gateway.access().login());
-    let requests = Requests::new(frames, budgets.decoded, handler, &info);
+    let requests = Requests { local, ..Requests::new(frames, budgets.decoded, handler, &info) };
     let writer = ResponseWriter::new(writer, budgets.outbound, info);
     match run(requests, writer, &stats, stopping).await {
         Ok(()) => {}
@@ -222,6 +223,8 @@ struct Requests<R> {
     decoded: InboundBudget,
     handler: Arc<Handler>,
     info: ConnectionInfo,
+    /// See [`Call::local`].
+    local: Option<IpAddr>,
     connection: ClientConnection,
     login: SaslLogin,
     /// Whether the next frames are SASL messages without request headers. Clients send such messages after
@@ -264,6 +267,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             decoded,
             handler,
             info: info.clone(),
+            local: None,
             login: SaslLogin::default(),
             is_bare_login: false,
             is_refused: false,
@@ -338,6 +342,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
         let call = Call {
             caller: self.caller_of(&header),
             connection: self.connection,
+            local: self.local,
             session: self.handler.gateway.session(rights, Origin::Client),
             header,
             version,

@@ -35,7 +35,7 @@ impl Handler {
             _ => return failed(Kafka::UnsupportedEndpointType, "there are no nodes of this type"),
         }
         let cluster = self.gateway.cluster();
-        let brokers = self.kafka_brokers().into_iter().map(|broker| DescribeClusterBroker {
+        let brokers = self.kafka_brokers_for(call).into_iter().map(|broker| DescribeClusterBroker {
             broker_id: self.options.ids.broker(broker.node),
             host: broker.host,
             port: i32::from(broker.port),

@@ -40,7 +40,7 @@ impl Handler {
                 return DescribeQuorumResponse { error_code, error_message, ..Default::default() };
             }
         };
-        let brokers = self.kafka_brokers().into_iter();
+        let brokers = self.kafka_brokers_for(call).into_iter();
         let nodes = brokers.map(|broker| Node {
             node_id: self.options.ids.broker(broker.node),
             listeners: vec![Listener { name: LISTENER.to_owned(), host: broker.host, port: broker.port }],

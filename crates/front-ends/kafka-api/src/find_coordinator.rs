@@ -64,17 +64,17 @@ impl Handler {
 
     async fn group_coordinator(&self, call: &Call, group: &str) -> Result<Coordinator, Rejection> {
         let (grant, _) = call.group(to::DescribeGroup, group)?;
-        self.coordinator_at(grant.coordinator().await.map_err(Rejection::of_group)?, group)
+        self.coordinator_at(call, grant.coordinator().await.map_err(Rejection::of_group)?, group)
     }
 
     async fn transaction_coordinator(&self, call: &Call, id: &str) -> Result<Coordinator, Rejection> {
         let node = async { call.session.grant(to::DescribeTransaction, id)?.coordinator().await };
-        self.coordinator_at(node.await.map_err(Rejection::of_group)?, id)
+        self.coordinator_at(call, node.await.map_err(Rejection::of_group)?, id)
     }
 
-    fn coordinator_at(&self, node: NodeId, key: &str) -> Result<Coordinator, Rejection> {
+    fn coordinator_at(&self, call: &Call, node: NodeId, key: &str) -> Result<Coordinator, Rejection> {
         // Clients connect only to nodes that are listed in the `Metadata` response.
-        let broker = self.kafka_broker(node).ok_or_else(|| {
+        let broker = self.kafka_broker(node).map(|broker| broker.reached_at(call.local)).ok_or_else(|| {
             let message = format!("node {node} coordinates '{key}'; it is dead or has no Kafka listener");
             Rejection::new(Kafka::CoordinatorNotAvailable, message)
         })?;

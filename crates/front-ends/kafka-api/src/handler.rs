@@ -1,5 +1,6 @@
 //! Dispatches each request to the function for its API.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 
@@ -40,6 +41,8 @@ pub(crate) struct Call {
     pub(crate) caller: Arc<Caller>,
     pub(crate) session: Session,
     pub(crate) connection: ClientConnection,
+    /// The address at which the client has reached this node.
+    pub(crate) local: Option<IpAddr>,
     pub(crate) header: RequestHeader,
     pub(crate) version: Version,
     /// The connection's fetch session.

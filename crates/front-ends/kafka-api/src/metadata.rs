@@ -31,7 +31,7 @@ impl Handler {
                 topic.topic_authorized_operations = operations::allowed(call, Resource::topic(name));
             }
         }
-        let brokers = self.kafka_brokers();
+        let brokers = self.kafka_brokers_for(call);
         let cluster = self.gateway.cluster().identity().0;
         let mut response = MetadataResponse {
             controller_id: self.controller(),
@@ -57,6 +57,11 @@ impl Handler {
     /// Returns the reachable nodes, with their addresses for the clients of this listener.
     pub(crate) fn kafka_brokers(&self) -> Vec<KafkaBroker> {
         self.gateway.cluster().kafka_brokers(self.options.listener)
+    }
+
+    /// Like [`Handler::kafka_brokers`], with addresses to which this client can connect.
+    pub(crate) fn kafka_brokers_for(&self, call: &Call) -> Vec<KafkaBroker> {
+        self.kafka_brokers().into_iter().map(|broker| broker.reached_at(call.local)).collect()
     }
 
     /// Returns one of [`Handler::kafka_brokers`].

@@ -55,7 +55,8 @@ pub enum Fitness {
     Fit,
     /// It had a fault a short while ago.
     OnProbation,
-    /// It can still hand over, but its disk is much slower than the others, or a port for clients is blocked.
+    /// It can still hand over, but its disk is much slower than the others, a port for clients is blocked, or it is about
+    /// to be stopped.
     Impaired,
     /// Its disk hangs, a link is broken, or its links are too slow to commit.
     Unfit,
@@ -147,6 +148,8 @@ pub(crate) struct FitnessJudge {
     failing: BTreeMap<Link, Instant>,
     /// The other nodes' ports for clients to which this node cannot connect.
     pub(crate) unreached_ports: Vec<ClientPort>,
+    /// Until then, this node expects to be stopped.
+    pub(crate) leaves_until: Option<Instant>,
     fitness: Fitness,
     /// Empty unless this node is unfit.
     heirs: BTreeSet<NodeId>,
@@ -165,6 +168,7 @@ impl FitnessJudge {
             peers: BTreeMap::new(),
             failing: BTreeMap::new(),
             unreached_ports: Vec::new(),
+            leaves_until: None,
             disk_wait: Duration::ZERO,
             fitness: Fitness::Fit,
             heirs: BTreeSet::new(),
@@ -342,7 +346,8 @@ impl FitnessJudge {
     /// A node of an older version counts as fit.
     pub(crate) fn fitness_of(&self, node: NodeId) -> Fitness {
         if node == self.own {
-            return self.fitness;
+            let is_leaving = self.leaves_until.is_some_and(|until| Instant::now() < until);
+            return if is_leaving { self.fitness.max(Fitness::Impaired) } else { self.fitness };
         }
         self.peers.get(&node).and_then(Peer::vitals).map_or(Fitness::Fit, |vitals| vitals.fitness)
     }

@@ -81,6 +81,11 @@ impl RaftHost {
         self.liveness().judge.write().unreached_ports = ports;
     }
 
+    /// Lets this node hand its leaderships over, and get none back, until the given time.
+    pub fn leave_until(&self, until: tokio::time::Instant) {
+        self.liveness().judge.write().leaves_until = Some(until);
+    }
+
     /// Returns the time, if a majority of several nodes stands behind it.
     pub fn agreed_time(&self) -> Option<TimestampMs> {
         self.clock.agreed()

@@ -1617,6 +1617,12 @@ pub struct NodeStatus {
     /// Partitions whose only replica is on this node.
     #[prost(uint32, tag = "18")]
     pub only_replicas: u32,
+    /// gRPC address of the node for clients outside its network. Empty if it has none.
+    #[prost(string, tag = "19")]
+    pub external_address: ::prost::alloc::string::String,
+    /// Address of the node for Kafka clients outside its network. Empty if it has none.
+    #[prost(string, tag = "20")]
+    pub kafka_external_address: ::prost::alloc::string::String,
 }
 /// Report of a node about itself.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1663,6 +1669,9 @@ pub struct NodeReport {
     /// Size of the damaged data that the node has given up and still keeps in `quarantine/`. Up to a minute old.
     #[prost(uint64, tag = "14")]
     pub set_aside_bytes: u64,
+    /// How far the node is in preparing its stop.
+    #[prost(enumeration = "StopPhase", tag = "15")]
+    pub stop_phase: i32,
 }
 /// A fault of a node that still runs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2153,6 +2162,39 @@ pub struct UnpinPartitionsResponse {
     #[prost(uint32, tag = "2")]
     pub partitions: u32,
 }
+/// Announces the stop of the responding node.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PrepareStopRequest {}
+/// What the stop still waits for.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PrepareStopResponse {
+    /// Id of the responding node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Unlike in DescribeNode, this leaves out what waiting cannot mend, such as a partition with two replicas.
+    #[prost(message, optional, tag = "2")]
+    pub stop_check: ::core::option::Option<StopCheck>,
+    /// Whether all nodes that answer are about to be stopped. The node then waits for nothing.
+    #[prost(bool, tag = "3")]
+    pub is_cluster_stopping: bool,
+    /// Number of partitions with other replicas that the node still leads. The metadata counts as one.
+    #[prost(uint32, tag = "4")]
+    pub leaders_left: u32,
+}
+/// A new address of the only node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdvertiseRequest {
+    /// Address at which Kafka clients reach the external listener, as host:port.
+    #[prost(string, tag = "1")]
+    pub kafka_external_address: ::prost::alloc::string::String,
+}
+/// The node tells its clients the new address.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdvertiseResponse {
+    /// Metadata version that includes the change.
+    #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+}
 /// The node whose data is given up.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplaceNodeRequest {
@@ -2349,6 +2391,39 @@ impl MetadataRole {
             "METADATA_ROLE_VOTER" => Some(Self::Voter),
             "METADATA_ROLE_LEARNER" => Some(Self::Learner),
             "METADATA_ROLE_MISSING" => Some(Self::Missing),
+            _ => None,
+        }
+    }
+}
+/// Progress of PrepareStop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum StopPhase {
+    /// Nobody has announced a stop.
+    Unspecified = 0,
+    /// The node waits until the cluster can do without it.
+    Waiting = 1,
+    /// The node can stop at any moment, so the others do not rely on it.
+    Leaving = 2,
+}
+impl StopPhase {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "STOP_PHASE_UNSPECIFIED",
+            Self::Waiting => "STOP_PHASE_WAITING",
+            Self::Leaving => "STOP_PHASE_LEAVING",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STOP_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
+            "STOP_PHASE_WAITING" => Some(Self::Waiting),
+            "STOP_PHASE_LEAVING" => Some(Self::Leaving),
             _ => None,
         }
     }
@@ -2853,6 +2928,58 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "SetNodeMode"));
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Tells the responding node that it is about to be stopped. Repeat the call until the response says that the node
+        /// may stop, and has no leaders left. The node returns to normal two minutes after the last call.
+        pub async fn prepare_stop(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PrepareStopRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PrepareStopResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/PrepareStop",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AdminService", "PrepareStop"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Changes the address that the external Kafka listener tells its clients, until the node starts again. Fails with
+        /// INVALID_REQUEST unless the cluster has a single node.
+        pub async fn advertise(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AdvertiseRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AdvertiseResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/Advertise",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AdminService", "Advertise"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
         /// Permanently removes a node from the cluster: its data directory can never rejoin. If the node still has
         /// partitions, the call fails with INVALID_REQUEST and names some of them. In that case, drain the node first.
         /// A lost node can be drained too: its replicas are rebuilt on other nodes. If the node is a metadata voter,
@@ -3269,6 +3396,24 @@ pub mod admin_service_server {
             request: tonic::Request<super::SetNodeModeRequest>,
         ) -> std::result::Result<
             tonic::Response<super::SetNodeModeResponse>,
+            tonic::Status,
+        >;
+        /// Tells the responding node that it is about to be stopped. Repeat the call until the response says that the node
+        /// may stop, and has no leaders left. The node returns to normal two minutes after the last call.
+        async fn prepare_stop(
+            &self,
+            request: tonic::Request<super::PrepareStopRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PrepareStopResponse>,
+            tonic::Status,
+        >;
+        /// Changes the address that the external Kafka listener tells its clients, until the node starts again. Fails with
+        /// INVALID_REQUEST unless the cluster has a single node.
+        async fn advertise(
+            &self,
+            request: tonic::Request<super::AdvertiseRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AdvertiseResponse>,
             tonic::Status,
         >;
         /// Permanently removes a node from the cluster: its data directory can never rejoin. If the node still has
@@ -4136,6 +4281,96 @@ pub mod admin_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/highwater.v1.AdminService/PrepareStop" => {
+                    #[allow(non_camel_case_types)]
+                    struct PrepareStopSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::PrepareStopRequest>
+                    for PrepareStopSvc<T> {
+                        type Response = super::PrepareStopResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PrepareStopRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::prepare_stop(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PrepareStopSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/Advertise" => {
+                    #[allow(non_camel_case_types)]
+                    struct AdvertiseSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::AdvertiseRequest>
+                    for AdvertiseSvc<T> {
+                        type Response = super::AdvertiseResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AdvertiseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::advertise(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AdvertiseSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/highwater.v1.AdminService/RemoveNode" => {
                     #[allow(non_camel_case_types)]
                     struct RemoveNodeSvc<T: AdminService>(pub Arc<T>);
@@ -4654,6 +4889,23 @@ pub struct SetUserResponse {
     #[prost(uint64, tag = "1")]
     pub metadata_version: u64,
 }
+/// Compares a password with the stored hash.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckPasswordRequest {
+    /// Name of the user.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Password to compare.
+    #[prost(string, tag = "2")]
+    pub password: ::prost::alloc::string::String,
+}
+/// The result of the comparison.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckPasswordResponse {
+    /// Whether the user exists, and has this password.
+    #[prost(bool, tag = "1")]
+    pub is_current: bool,
+}
 /// Deletes a user.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteUserRequest {
@@ -5051,6 +5303,31 @@ pub mod access_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AccessService", "SetUser"));
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Tells whether SetUser would change a password. Changes nothing, but needs the same right.
+        pub async fn check_password(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckPasswordRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckPasswordResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/CheckPassword",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AccessService", "CheckPassword"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
         /// Deletes a user. Open connections that were authenticated with the user's password lose their permissions.
         pub async fn delete_user(
             &mut self,
@@ -5280,6 +5557,14 @@ pub mod access_service_server {
             &self,
             request: tonic::Request<super::SetUserRequest>,
         ) -> std::result::Result<tonic::Response<super::SetUserResponse>, tonic::Status>;
+        /// Tells whether SetUser would change a password. Changes nothing, but needs the same right.
+        async fn check_password(
+            &self,
+            request: tonic::Request<super::CheckPasswordRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckPasswordResponse>,
+            tonic::Status,
+        >;
         /// Deletes a user. Open connections that were authenticated with the user's password lose their permissions.
         async fn delete_user(
             &self,
@@ -5456,6 +5741,51 @@ pub mod access_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetUserSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AccessService/CheckPassword" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckPasswordSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::CheckPasswordRequest>
+                    for CheckPasswordSvc<T> {
+                        type Response = super::CheckPasswordResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckPasswordRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::check_password(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckPasswordSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -12565,6 +12895,40 @@ pub struct ImportMessagesResponse {
     #[prost(string, tag = "2")]
     pub topic_id: ::prost::alloc::string::String,
 }
+/// Requests a page of the settings of all queues.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListQueueSettingsRequest {
+    /// The next_page_token of the previous page. Empty for the first page.
+    #[prost(string, tag = "1")]
+    pub page_token: ::prost::alloc::string::String,
+}
+/// A page of the settings of all queues.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListQueueSettingsResponse {
+    /// Queues, sorted by host and name. Contains only queues that the client may describe.
+    #[prost(message, repeated, tag = "1")]
+    pub queues: ::prost::alloc::vec::Vec<QueueSettings>,
+    /// Token for the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+/// The own settings of a queue.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QueueSettings {
+    /// The settings that CreateQueue knows. The queue for dead letters is empty if the client may not describe it.
+    #[prost(message, optional, tag = "1")]
+    pub own: ::core::option::Option<CreateQueueRequest>,
+    /// Whether that request would create an equal queue. False if the queue has settings that only RabbitMQ's clients
+    /// can give it.
+    #[prost(bool, tag = "2")]
+    pub is_complete: bool,
+    /// Whether the queue is a stream.
+    #[prost(bool, tag = "3")]
+    pub is_stream: bool,
+    /// Topic that was created for the queue, and is deleted with it. Empty if the queue uses an existing topic.
+    #[prost(string, tag = "4")]
+    pub owned_topic: ::prost::alloc::string::String,
+}
 /// What happens when a queue has more messages than allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -12888,6 +13252,33 @@ pub mod queue_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "ListQueues"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists the queues of all virtual hosts with their own settings, without those of policies. Asks no other node.
+        pub async fn list_queue_settings(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListQueueSettingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListQueueSettingsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.QueueService/ListQueueSettings",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.QueueService", "ListQueueSettings"),
+                );
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Describes a queue: its length and settings and, on request, who holds which message and why messages
@@ -13316,6 +13707,14 @@ pub mod queue_service_server {
             tonic::Response<super::ListQueuesResponse>,
             tonic::Status,
         >;
+        /// Lists the queues of all virtual hosts with their own settings, without those of policies. Asks no other node.
+        async fn list_queue_settings(
+            &self,
+            request: tonic::Request<super::ListQueueSettingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListQueueSettingsResponse>,
+            tonic::Status,
+        >;
         /// Describes a queue: its length and settings and, on request, who holds which message and why messages
         /// failed.
         async fn describe_queue(
@@ -13722,6 +14121,52 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListQueuesSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.QueueService/ListQueueSettings" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListQueueSettingsSvc<T: QueueService>(pub Arc<T>);
+                    impl<
+                        T: QueueService,
+                    > tonic::server::UnaryService<super::ListQueueSettingsRequest>
+                    for ListQueueSettingsSvc<T> {
+                        type Response = super::ListQueueSettingsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListQueueSettingsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueueService>::list_queue_settings(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListQueueSettingsSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

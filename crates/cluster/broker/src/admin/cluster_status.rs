@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::{Admin, Balancing, ClusterReports};
 use crate::NodeFault;
-use crate::cluster::{CLIENT_LISTENER, KafkaListener, PEER_LISTENER, joining_voters};
+use crate::cluster::{CLIENT_LISTENER, EXTERNAL_CLIENT_LISTENER, KafkaListener, PEER_LISTENER, joining_voters};
 use crate::error::BrokerError;
 use crate::node_report::{NodeReport, ReplicaRole};
 
@@ -97,6 +97,10 @@ pub struct NodeStatus {
     pub peer_address: String,
     /// Address that Kafka clients connect to. Empty if the node does not serve them.
     pub kafka_address: String,
+    /// Address for clients outside the node's network. Empty if it has none.
+    pub external_address: String,
+    /// The same for Kafka clients.
+    pub kafka_external_address: String,
     /// Role in the metadata group, or `None` while the metadata leader is unknown.
     pub metadata_role: Option<ReplicaRole>,
     /// Number of replicas assigned to the node.
@@ -251,6 +255,8 @@ impl Admin {
             address: address(CLIENT_LISTENER),
             peer_address: address(PEER_LISTENER),
             kafka_address: address(KafkaListener::Usual.name()),
+            external_address: address(EXTERNAL_CLIENT_LISTENER),
+            kafka_external_address: address(KafkaListener::External.name()),
             metadata_role,
             replicas,
             preferred_leaders,

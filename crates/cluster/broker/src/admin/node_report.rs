@@ -56,6 +56,7 @@ impl Admin {
             quarantined: self.replicas.damaged_replicas(),
             failed: self.replicas.failed(),
             faults: self.faults(),
+            stop_phase: self.announced_stop.phase(),
             ..NodeReport::default()
         };
         if is_only_journal_full {

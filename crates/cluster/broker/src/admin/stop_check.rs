@@ -10,7 +10,7 @@ use highwater_controller::{NodeMode, PartitionRecord};
 use highwater_types::{NodeId, PartitionId};
 
 use super::{ClusterReports, StuckPartition};
-use crate::node_report::ReplicaRole;
+use crate::node_report::{ReplicaRole, StopPhase};
 
 /// What would lose its majority if a node stopped now.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -75,6 +75,7 @@ impl ClusterReports {
         let why = match self.nodes.get(&node) {
             None | Some(Err(_)) => "does not answer",
             Some(Ok(_)) if is_in_maintenance => "is in maintenance",
+            Some(Ok(report)) if report.stop_phase == Some(StopPhase::Leaving) => "is about to stop",
             Some(Ok(report)) if !report.takes_records() => "cannot store anything",
             Some(Ok(_)) => return None,
         };

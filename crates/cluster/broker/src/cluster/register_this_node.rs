@@ -11,7 +11,7 @@ use highwater_controller::{FeatureLevel, MetadataCommand, NodeRegistration};
 use highwater_types::{ErrorCode, limits};
 use tokio::time::{Instant, sleep};
 
-use super::{Cluster, NodeMembership};
+use super::{Cluster, KafkaListener, NodeMembership};
 use crate::error::BrokerError;
 
 /// Maximum time to wait until the local metadata contains this node's registration. The node then registers
@@ -138,7 +138,10 @@ impl Cluster {
         let mut level = present.clamp(self.feature_level_max(), FeatureLevel::NEWEST);
         loop {
             let registered_at = self.clock.now();
-            let node = NodeRegistration { feature_level_newest: level, registered_at, ..self.own.clone() };
+            let mut node = NodeRegistration { feature_level_newest: level, registered_at, ..self.own.clone() };
+            if let Some(address) = self.kafka_external_address.lock().clone() {
+                node.addresses.insert(KafkaListener::External.name().to_owned(), address);
+            }
             let command = MetadataCommand::RegisterNode { cluster: self.id, node };
             match self.propose_until_shown(&command, Some(shown_within)).await {
                 // A node with no or old metadata does not know the cluster's level, and the refusal has no field for

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_broker::{NodeFault, NodeLocation, NodeReport, ReplicaRole, ReplicaState, TlsReport};
+use highwater_broker::{NodeFault, NodeLocation, NodeReport, ReplicaRole, ReplicaState, StopPhase, TlsReport};
 use highwater_proto::internal::v1 as internal;
 use highwater_proto::v1;
 use highwater_types::{Incarnation, NodeId, Offset, PartitionId, PartitionIndex, TopicId};
@@ -85,6 +85,12 @@ pub fn report(report: &NodeReport) -> v1::NodeReport {
         disk_free_bytes: report.disk_free_bytes,
         data_bytes: report.data_bytes,
         set_aside_bytes: report.set_aside_bytes,
+        stop_phase: match report.stop_phase {
+            None => v1::StopPhase::Unspecified,
+            Some(StopPhase::Waiting) => v1::StopPhase::Waiting,
+            Some(StopPhase::Leaving) => v1::StopPhase::Leaving,
+        }
+        .into(),
         leaders: count(report.led.len()),
         replicas: report.replicas,
         quarantined: count(report.quarantined.len()),
@@ -170,6 +176,11 @@ pub fn node_report(message: internal::ReportNodeResponse) -> NodeReport {
         .iter()
         .flat_map(|topic| topic.partitions.iter().filter_map(|index| partition_id(&topic.topic_id, *index)));
     NodeReport {
+        stop_phase: match told.stop_phase() {
+            v1::StopPhase::Unspecified => None,
+            v1::StopPhase::Waiting => Some(StopPhase::Waiting),
+            v1::StopPhase::Leaving => Some(StopPhase::Leaving),
+        },
         empty: empty.collect(),
         failed: failed.collect(),
         led: led.collect(),

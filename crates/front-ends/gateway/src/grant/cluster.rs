@@ -7,8 +7,8 @@ use highwater_access::{AccessRule, Mechanism, Quota, QuotaEntity, ScramCredentia
 use highwater_broker::{
     AccessRecords, BrokerError, ClusterStatus, LogDirectory, MetadataQuorum, MovingPartition, NodeDescription,
     NodeMode, PartitionRef, PlannedReassignment, PreferredElection, ReassignmentGoal, ReassignmentPlan,
-    ReassignmentProgress, RemoveNode, SettingChanges, SettingsRecords, SettingsScope, TopicDescription,
-    TopicRef,
+    ReassignmentProgress, RemoveNode, SettingChanges, SettingsRecords, SettingsScope, StopProgress,
+    TopicDescription, TopicRef,
 };
 use highwater_types::topic_config::ConfigEntry;
 use highwater_types::{ErrorCode, Incarnation, NodeId, PartitionIndex, TimestampMs, TopicName};
@@ -37,6 +37,7 @@ impl<'a> Grant<'a, to::DescribeCluster> {
 impl<'a> Grant<'a, to::AlterCluster> {
     delegate! { admin: Admin =>
         async fn set_node_mode(node: NodeId, mode: NodeMode) -> Result<u64, BrokerError>;
+        async fn prepare_stop() -> StopProgress;
         async fn remove_node(request: RemoveNode) -> Result<u64, BrokerError>;
         async fn allow_replacement(node: NodeId, incarnation: Option<Incarnation>) -> Result<u64, BrokerError>;
         async fn log_directory() -> LogDirectory;
@@ -50,6 +51,7 @@ impl<'a> Grant<'a, to::AlterCluster> {
 
     delegate! { cluster: Cluster =>
         fn access() -> Arc<AccessRecords>;
+        async fn advertise_kafka_external(address: String) -> Result<u64, BrokerError>;
         async fn set_user(name: &'a str, credentials: Vec<ScramCredential>) -> Result<u64, BrokerError>;
         async fn change_quota(entity: QuotaEntity, change: Quota, validate_only: bool) -> Result<u64, BrokerError>;
         async fn revoke_certificates(user: &'a str, issued_before: TimestampMs) -> Result<u64, BrokerError>;
@@ -99,6 +101,19 @@ impl<'a> Grant<'a, to::AlterCluster> {
         let hashed = spawn_blocking(hash).await;
         let hashed = hashed.map_err(|error| BrokerError::new(ErrorCode::Internal, error.to_string()))?;
         self.set_user(user, hashed.to_vec()).await
+    }
+
+    /// Returns whether [`Self::set_password`] would leave the user as it is.
+    ///
+    /// # Errors
+    /// Returns an error only if the node is stopping.
+    pub async fn has_password(&self, user: &str, password: String) -> Result<bool, BrokerError> {
+        let current = self.access().users.get(user).cloned().unwrap_or_default();
+        let compare = move || {
+            current.len() == Mechanism::ALL.len()
+                && current.iter().all(|credential| credential.matches(&password))
+        };
+        spawn_blocking(compare).await.map_err(|error| BrokerError::new(ErrorCode::Internal, error.to_string()))
     }
 }
 

@@ -5,7 +5,7 @@ use highwater_gateway::convert::node_report::{count, millis, replica, report};
 use highwater_gateway::{
     BrokerError, ClusterStatus, NodeDescription, NodeMode, NodeStatus, PartitionProblem, PartitionRef,
     PlannedMove, PlannedReassignment, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode,
-    ReplicaRole, StopCheck, StuckPartition, convert,
+    ReplicaRole, StopCheck, StopProgress, StuckPartition, convert,
 };
 use highwater_proto::v1;
 use highwater_types::limits::{PROBLEMS_PER_ANSWER_MAX, WAITS_PER_ANSWER_MAX};
@@ -78,6 +78,8 @@ fn node_status(status: NodeStatus) -> v1::NodeStatus {
         address: status.address,
         peer_address: status.peer_address,
         kafka_address: status.kafka_address,
+        external_address: status.external_address,
+        kafka_external_address: status.kafka_external_address,
         rack: record.rack.unwrap_or_default(),
         mode: node_mode(record.mode).into(),
         mode_since_ms: record.mode_since.map(|time| time.0),
@@ -113,6 +115,16 @@ pub(crate) fn node_description(described: NodeDescription) -> v1::DescribeNodeRe
         }),
         metadata_version: described.metadata_version,
         stop_check: Some(stop_check(described.stop_check)),
+    }
+}
+
+/// Builds the response to `PrepareStop`.
+pub(crate) fn stop_progress(node: NodeId, progress: StopProgress) -> v1::PrepareStopResponse {
+    v1::PrepareStopResponse {
+        node_id: node.0,
+        stop_check: Some(stop_check(progress.check)),
+        is_cluster_stopping: progress.is_cluster_stopping,
+        leaders_left: count(progress.leaders_left),
     }
 }
 

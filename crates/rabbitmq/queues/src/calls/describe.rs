@@ -1,4 +1,5 @@
-//! `ListQueues` and `DescribeQueue`: how long queues are, who holds which message, and why messages failed.
+//! `ListQueues`, `ListQueueSettings` and `DescribeQueue`: how long queues are, who holds which message, and why messages
+//! failed.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -25,6 +26,8 @@ use crate::{Inspected, QueueSession, QueueTopic, consumer_timeout, read_records,
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Delay before a queue without a leader is asked again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// With the longest names, so many fit into a response of 4 MiB.
+const SETTINGS_PER_PAGE_MAX: usize = 2000;
 /// Maximum number of dead letters in a description.
 const DEAD_LETTERS_MAX: usize = 20;
 /// Maximum size of the messages that are read at a time to find dead letters, and maximum number of such reads.
@@ -32,6 +35,9 @@ const READ_BYTES: u32 = 256 << 10;
 const READS_MAX: usize = 8;
 /// The key of a record can be as large as the record.
 const SHOWN_KEY_BYTES_MAX: usize = 255;
+
+/// Queues, each with the session in its host.
+type Page<'a> = Vec<(&'a QueueSession, QueueOnTopic)>;
 
 impl QueueSession {
     /// Returns a page of the queues that the client may see.
@@ -41,34 +47,60 @@ impl QueueSession {
     ) -> BoxFuture<'_, Result<v1::ListQueuesResponse, BrokerError>> {
         Box::pin(async move {
             let limit = bytes_or(request.page_size, QUEUES_PER_PAGE_MAX).min(QUEUES_PER_PAGE_MAX);
-            let part = NamePart::new(&request.name_contains);
-            let (last_host, last_name) = self.page_start(&request)?;
             let hosts = self.in_listed_hosts(request.all_virtual_hosts);
-            let mut page: Vec<(&Self, QueueOnTopic)> = Vec::new();
-            for host in hosts.iter().filter(|host| last_host.as_ref() <= Some(host.host())) {
-                let is_listed = |found: &QueueOnTopic| {
-                    let name = &*found.queue.name;
-                    name.starts_with(&request.name_prefix)
-                        && part.is_in(name)
-                        && (Some(host.host()), name) > (last_host.as_ref(), last_name)
-                        && host.may_queue(to::DescribeTopic, found)
-                };
-                let listed = host.queues().queues().into_iter().filter(is_listed).take(limit + 1 - page.len());
-                page.extend(listed.map(|found| (host, found)));
-            }
-            let has_more = page.len() > limit;
-            page.truncate(limit);
-            let next_page_token = match page.last().filter(|_| has_more).map(|(_, last)| &last.queue) {
-                Some(last) if request.all_virtual_hosts => {
-                    format!("{}:{}{}", last.host.as_str().len(), last.host, last.name)
-                }
-                Some(last) => last.name.to_string(),
-                None => String::new(),
-            };
+            let (page, next_page_token) = self.page(&hosts, &request, limit)?;
             let queues = join_all(page.iter().map(|(host, queue)| host.summarize(queue))).await;
             let queues = queues.into_iter().map(|(queue, _)| queue).collect();
             Ok(v1::ListQueuesResponse { queues, next_page_token, virtual_host: request.virtual_host })
         })
+    }
+
+    /// Returns a page of the own settings of the queues that the client may see, in all hosts.
+    ///
+    /// # Errors
+    /// Returns an error if the token is malformed.
+    pub fn list_settings(
+        &self,
+        v1::ListQueueSettingsRequest { page_token }: v1::ListQueueSettingsRequest,
+    ) -> Result<v1::ListQueueSettingsResponse, BrokerError> {
+        let request = v1::ListQueuesRequest { page_token, all_virtual_hosts: true, ..Default::default() };
+        let hosts = self.in_listed_hosts(true);
+        let (page, next_page_token) = self.page(&hosts, &request, SETTINGS_PER_PAGE_MAX)?;
+        let queues = page.iter().map(|(host, found)| settings::own(found, |target| host.lists_queue(target)));
+        Ok(v1::ListQueueSettingsResponse { queues: queues.collect(), next_page_token })
+    }
+
+    /// Returns up to `limit` queues, and the token of the next page.
+    fn page<'a>(
+        &self,
+        hosts: &'a [Self],
+        request: &v1::ListQueuesRequest,
+        limit: usize,
+    ) -> Result<(Page<'a>, String), BrokerError> {
+        let part = NamePart::new(&request.name_contains);
+        let (last_host, last_name) = self.page_start(request)?;
+        let mut page = Page::new();
+        for host in hosts.iter().filter(|host| last_host.as_ref() <= Some(host.host())) {
+            let is_listed = |found: &QueueOnTopic| {
+                let name = &*found.queue.name;
+                name.starts_with(&request.name_prefix)
+                    && part.is_in(name)
+                    && (Some(host.host()), name) > (last_host.as_ref(), last_name)
+                    && host.may_queue(to::DescribeTopic, found)
+            };
+            let listed = host.queues().queues().into_iter().filter(is_listed).take(limit + 1 - page.len());
+            page.extend(listed.map(|found| (host, found)));
+        }
+        let has_more = page.len() > limit;
+        page.truncate(limit);
+        let next_page_token = match page.last().filter(|_| has_more).map(|(_, last)| &last.queue) {
+            Some(last) if request.all_virtual_hosts => {
+                format!("{}:{}{}", last.host.as_str().len(), last.host, last.name)
+            }
+            Some(last) => last.name.to_string(),
+            None => String::new(),
+        };
+        Ok((page, next_page_token))
     }
 
     /// Returns the host and the name of the last queue on the previous page. Across hosts, a token is `4:shopjobs`.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_broker::BrokerError;
+use highwater_broker::{BrokerError, QueueOnTopic};
 use highwater_proto::v1;
 use highwater_routing::{DEFAULT_EXCHANGE, OrderBy, Overflow, QueueOptions, QueueType};
 
@@ -34,6 +34,34 @@ pub(super) fn of_new(request: &v1::CreateQueueRequest) -> Result<QueueOptions, B
     };
     set_dead_letter_queue(&mut settings, &request.dead_letter_queue);
     Ok(settings)
+}
+
+/// The reverse of [`of_new`]. `may_show` tells whether the client may know of another queue.
+pub(super) fn own(found: &QueueOnTopic, may_show: impl Fn(&str) -> bool) -> v1::QueueSettings {
+    let (queue, settings) = (&found.queue, found.queue.own_options());
+    let is_direct = settings.dead_letter_exchange.as_deref() == Some(DEFAULT_EXCHANGE);
+    let target = settings.dead_letter_routing_key.as_deref().filter(|target| is_direct && may_show(target));
+    let own = v1::CreateQueueRequest {
+        name: queue.name.to_string(),
+        virtual_host: if queue.host.is_default() { String::new() } else { queue.host.to_string() },
+        dead_letter_queue: target.unwrap_or_default().to_owned(),
+        delivery_limit: settings.delivery_limit,
+        message_ttl_ms: settings.message_ttl_ms,
+        max_messages: settings.messages_max,
+        max_bytes: settings.bytes_max,
+        overflow: describe_overflow(settings.overflow).into(),
+        max_priority: settings.priority_max.map(u32::from),
+        expires_ms: settings.expires_ms,
+        order_by: settings.order_by.as_ref().map(OrderBy::to_string).unwrap_or_default(),
+    };
+    let properties = &queue.properties;
+    let is_lasting = properties.is_durable && !properties.is_auto_delete && properties.exclusive_to.is_none();
+    v1::QueueSettings {
+        is_complete: is_lasting && of_new(&own).is_ok_and(|created| created == *settings),
+        own: Some(own),
+        is_stream: queue.is_stream(),
+        owned_topic: if queue.owns_topic { found.topic_name.to_string() } else { String::new() },
+    }
 }
 
 /// A valid change to the settings of a queue.
