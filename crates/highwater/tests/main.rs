@@ -15,6 +15,7 @@ mod group_commands;
 mod idle_memory;
 mod kafka_logins;
 mod operations;
+mod prepare;
 mod queue_commands;
 mod released;
 mod secrets_in_output;

@@ -14,6 +14,8 @@ use highwater_server::NodeFailure;
 use crate::commands::produce::Undelivered;
 use crate::output::span;
 
+/// Exit code of a `diff` with differences. 1 and 2 are errors.
+const DIFFERS: u8 = 3;
 /// Exit code after a disk failure.
 const DISK_FAILED: u8 = 74;
 /// Exit code if the cluster removed the node or was recovered without it.
@@ -188,6 +190,20 @@ pub enum CliError {
     InvalidHost { host: String },
     #[error("--external has {given} addresses for {nodes} nodes: give one for each node")]
     ExternalAddresses { given: usize, nodes: usize },
+    #[error("the files were refused, and nothing was changed:{}", lines(.problems))]
+    FilesRefused { problems: Vec<String> },
+    #[error("{object}: {cause}")]
+    PartlyApplied { object: String, cause: ClientError },
+    /// `diff` has already printed the differences.
+    #[error("the cluster differs from the files in {objects} object{}", if *objects == 1 { "" } else { "s" })]
+    Differs { objects: usize },
+    #[error("nothing was written: {reason}")]
+    NotPrepared { reason: String },
+    #[error(
+        "node {node} would be dropped, but is still a member: run `highwater node drain {node}` and `highwater node remove \
+         {node}` first"
+    )]
+    DropsMember { node: u64 },
     #[error("schema {id} cannot be parsed: {reason}")]
     UnusableSchema { id: SchemaId, reason: String },
     #[error("{name} is not a schema: {reason}")]
@@ -227,7 +243,7 @@ impl CliError {
             || matches!(self, Self::RegistryUnavailable { .. })
     }
 
-    /// Returns 2 for invalid arguments or settings, 74 after a disk failure, 77 if the cluster continues
+    /// Returns 2 for invalid arguments or settings, 3 for differences, 74 after a disk failure, 77 if the cluster continues
     /// without the node, 130 after Ctrl-C, and 1 for all other errors.
     pub fn exit_code(&self) -> u8 {
         match self {
@@ -247,6 +263,7 @@ impl CliError {
             | Self::NoSuchNode { .. }
             | Self::NoTerminalToConfirm { .. }
             | Self::PortTooHigh { .. } => 2,
+            Self::Differs { .. } => DIFFERS,
             Self::WaitInterrupted { .. } | Self::InputInterrupted => INTERRUPTED,
             Self::NodeFailed(
                 NodeFailure::Disk { .. } | NodeFailure::DataNotNeeded | NodeFailure::OldCopy { .. },

@@ -52,11 +52,6 @@ impl CliError {
             Self::ClusterNotRun { data, nodes } => {
                 format!("start all nodes with `highwater dev --nodes {nodes} --data {}`", data.display())
             }
-            Self::Secrets { path, cause } if cause.kind() == ErrorKind::AlreadyExists => format!(
-                "use --add to add nodes to this cluster, --renew to replace its certificates, or `--out DIR` \
-                 to prepare another cluster in a directory other than {}",
-                path.parent().unwrap_or(path).display()
-            ),
             _ => return None,
         })
     }
@@ -68,6 +63,9 @@ impl CliError {
             }
             Self::NotPlacedAsPlanned { .. } => {
                 "`highwater topic describe` shows which nodes each partition is on"
+            }
+            Self::PartlyApplied { .. } => {
+                "other changes may have been made; `highwater diff` shows the rest, and it is safe to repeat the command"
             }
             Self::InvalidPlan { .. } => "create one with `highwater reassign plan --balance --file plan.json`",
             Self::NoTerminalToConfirm { .. } => "use --yes to skip the confirmation",
@@ -121,6 +119,11 @@ impl CliError {
                 if cause.kind() == ErrorKind::NotFound && path.ends_with("ca.pem") =>
             {
                 "name the directory that `highwater cluster prepare` wrote with --out DIR"
+            }
+            Self::Secrets { path, cause }
+                if cause.kind() == ErrorKind::NotFound && path.ends_with("ca.key") =>
+            {
+                "new certificates need the authority's key: put it back, or name its directory with --authority DIR"
             }
             Self::NodeShutdown(error) if error.is_disk_failure() => "check the disk, then start the node again",
             _ => return None,

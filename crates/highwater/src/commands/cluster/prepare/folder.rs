@@ -1,0 +1,138 @@
+//! The files that `cluster prepare` keeps. Only their owner can read them.
+//!
+//! ```text
+//! highwater-secrets/
+//! ├── ca.pem          certificate of the cluster's authority
+//! ├── ca.key          its private key, which no node needs; elsewhere with --authority
+//! ├── admin.toml      profile of the administrator
+//! ├── node-1.toml     configuration of node 1, with its certificate and private key
+//! ├── cluster.toml    arguments that later calls remember, if there are any
+//! └── secret.yaml     with --kubernetes: admin.toml and the nodes' files
+//! ```
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use highwater_cli::error::CliError;
+use highwater_server::Authority;
+use highwater_types::text_file::bytes_as_utf8;
+
+pub(super) const ADMIN_FILE: &str = "admin.toml";
+const CERTIFICATE_FILE: &str = "ca.pem";
+const KEY_FILE: &str = "ca.key";
+
+pub(super) struct Folder {
+    path: PathBuf,
+    /// Where the authority's key belongs.
+    key_folder: PathBuf,
+}
+
+impl Folder {
+    pub(super) fn new(path: PathBuf, key_folder: Option<PathBuf>) -> Self {
+        Self { key_folder: key_folder.unwrap_or_else(|| path.clone()), path }
+    }
+
+    pub(super) fn key_path(&self) -> PathBuf {
+        self.key_folder.join(KEY_FILE)
+    }
+
+    /// The profile is written last, so a first call that was interrupted has left none.
+    pub(super) fn has_admin(&self) -> bool {
+        self.path.join(ADMIN_FILE).exists()
+    }
+
+    /// Fails if no call has created the authority yet.
+    pub(super) fn check_authority(&self) -> Result<(), CliError> {
+        read(&self.path.join(CERTIFICATE_FILE)).map(drop)
+    }
+
+    /// Returns `None` if the file does not exist.
+    pub(super) fn read(&self, name: &str) -> Result<Option<String>, CliError> {
+        let path = self.path.join(name);
+        path.exists().then(|| read(&path)).transpose()
+    }
+
+    /// Returns the ids of all nodes that have a file, in order.
+    pub(super) fn node_ids(&self) -> Result<Vec<u64>, CliError> {
+        let entries = match fs::read_dir(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.and_then(Iterator::collect::<io::Result<Vec<_>>>).map_err(failed(&self.path))?,
+        };
+        let id = |entry: &fs::DirEntry| {
+            entry.file_name().to_str()?.strip_prefix("node-")?.strip_suffix(".toml")?.parse().ok()
+        };
+        let mut ids: Vec<u64> = entries.iter().filter_map(id).collect();
+        ids.sort_unstable();
+        Ok(ids)
+    }
+
+    /// Moves the authority's key to its own folder, if it is still among the other files. Returns whether it was.
+    pub(super) fn move_key(&self) -> Result<bool, CliError> {
+        let (beside, place) = (self.path.join(KEY_FILE), self.key_path());
+        if !beside.exists() || fs::canonicalize(&beside).ok() == fs::canonicalize(&place).ok() {
+            return Ok(false);
+        }
+        let key = read(&beside)?;
+        if !place.exists() {
+            write(&place, &key)?;
+        } else if read(&place)? != key {
+            return Err(self.refused(KEY_FILE, &format!("{} is the key of another authority", place.display())));
+        }
+        fs::remove_file(&beside).map_err(failed(&beside))?;
+        Ok(true)
+    }
+
+    /// Loads the cluster's authority, or creates it if the folder has none.
+    pub(super) fn authority(&self) -> Result<Authority, CliError> {
+        let unusable = |error| self.refused(CERTIFICATE_FILE, &format!("{error}"));
+        if let Some(certificate) = self.read(CERTIFICATE_FILE)? {
+            return Authority::open(&certificate, &read(&self.key_path())?).map_err(unusable);
+        }
+        if self.key_path().exists() || !self.node_ids()?.is_empty() {
+            let reason = "it is missing, but other files of a cluster exist; restore it, or delete all of them";
+            return Err(self.refused(CERTIFICATE_FILE, reason));
+        }
+        let authority = Authority::create("Highwater cluster").map_err(unusable)?;
+        write(&self.key_path(), &authority.key())?;
+        self.write(CERTIFICATE_FILE, authority.certificate())?;
+        Ok(authority)
+    }
+
+    /// Returns whether the file had another text.
+    pub(super) fn write(&self, name: &str, text: &str) -> Result<bool, CliError> {
+        let is_different = self.read(name)?.is_none_or(|known| known != text);
+        if is_different {
+            write(&self.path.join(name), text)?;
+        }
+        Ok(is_different)
+    }
+
+    pub(super) fn refused(&self, name: &str, reason: &str) -> CliError {
+        failed(&self.path.join(name))(io::Error::new(io::ErrorKind::InvalidData, reason))
+    }
+}
+
+fn failed(path: &Path) -> impl FnOnce(io::Error) -> CliError + use<> {
+    let path = path.to_owned();
+    move |cause| CliError::Secrets { path, cause }
+}
+
+fn read(path: &Path) -> Result<String, CliError> {
+    let text = fs::read(path).and_then(|bytes| io::read_to_string(&*bytes_as_utf8(&bytes)));
+    text.map_err(failed(path))
+}
+
+/// Replaces the file atomically, so that it never contains partial text.
+fn write(path: &Path, text: &str) -> Result<(), CliError> {
+    let (folder, new) = (path.parent().expect("a file is in a folder"), path.with_extension("new"));
+    fs::DirBuilder::new().mode(0o700).recursive(true).create(folder).map_err(failed(folder))?;
+    let replace = || {
+        let mut file = fs::OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&new)?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        fs::rename(&new, path)
+    };
+    replace().map_err(failed(path))
+}
