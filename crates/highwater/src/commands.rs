@@ -71,9 +71,9 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
         Command::Cluster(command) => block_on(async {
             cluster::run(command, &connect(&global)?, &global.client_config()?, global.output).await
         }),
-        Command::Node(command) => {
-            block_on(async { node::run(command, &connect(&global)?, global.output).await })
-        }
+        Command::Node(command) => block_on(async {
+            node::run(command, &connect(&global)?, &global.client_config()?, global.output).await
+        }),
         Command::Partition(command) => {
             block_on(async { partition::run(command, &connect(&global)?, global.output).await })
         }

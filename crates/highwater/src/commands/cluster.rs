@@ -3,6 +3,7 @@
 
 mod describe;
 pub(crate) mod init;
+mod may_upgrade;
 pub(crate) mod prepare;
 mod revoke_certificates;
 mod settings;
@@ -17,6 +18,8 @@ use highwater_client::{Client, ClientConfig};
 pub(crate) enum ClusterCommand {
     /// Show the cluster's health, with problems first. Exits with status 1 if the cluster is unhealthy
     Status(status::StatusArgs),
+    /// Check that the nodes can be restarted in turn, because all are up and in sync. Exits with status 1 if not
+    MayUpgrade(may_upgrade::MayUpgradeArgs),
     /// Show the cluster's id, its nodes and the leader of its metadata group
     Describe,
     /// Show the settings that can be changed while the cluster runs
@@ -39,6 +42,7 @@ pub(crate) async fn run(
 ) -> Result<(), CliError> {
     match command {
         ClusterCommand::Status(args) => status::run(args, client, format).await,
+        ClusterCommand::MayUpgrade(args) => may_upgrade::run(&args, client, config, format).await,
         ClusterCommand::Settings => settings::show(client, format).await,
         ClusterCommand::Set(args) => settings::set(args, client, format).await,
         ClusterCommand::Describe => describe::run(client, format).await,
@@ -46,6 +50,6 @@ pub(crate) async fn run(
         // `init` connects to each node separately.
         ClusterCommand::Init(args) => init::run(&args, config, format).await,
         // Unreachable in practice, because `commands::run` handles `prepare` before it connects to a server.
-        ClusterCommand::Prepare(args) => prepare::run(&args),
+        ClusterCommand::Prepare(args) => prepare::run(&args, format),
     }
 }

@@ -3,9 +3,11 @@
 //! The cluster stores each node's mode and moves the replicas itself, so every command in this module can safely be
 //! interrupted and run again.
 
+mod advertise;
 mod describe;
 mod list;
 mod may_stop;
+mod prepare_stop;
 mod remove;
 mod replace;
 mod set_mode;
@@ -14,7 +16,7 @@ use clap::{Args, Subcommand};
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
-use highwater_client::{Client, v1};
+use highwater_client::{Client, ClientConfig, v1};
 use highwater_types::NodeId;
 
 use crate::views::{NodeProgress, NodeView, StopCheck};
@@ -48,6 +50,15 @@ pub(crate) enum NodeCommand {
         "highwater node may-stop 2 --timeout 10m                  # waits until the others have caught up",
     ))]
     MayStop(may_stop::MayStopArgs),
+    /// For the stop hook of a container: wait for what waiting can mend, then move the leaders off the node that --server
+    /// names. Unlike maintenance, this ends with the node's process
+    #[command(after_help = examples!(
+        "highwater node prepare-stop --server unix:/var/lib/highwater/admin.sock",
+    ))]
+    PrepareStop(prepare_stop::PrepareStopArgs),
+    /// Tell a standalone node the port to which its container's port 9094 is mapped
+    #[command(after_help = examples!("highwater node advertise --kafka-external localhost:32768"))]
+    Advertise(advertise::AdvertiseArgs),
     /// Return a node to normal operation after a drain or maintenance, so that it can lead partitions and
     /// receive replicas again
     Activate(ModeArgs),
@@ -87,7 +98,12 @@ struct NodeDetails {
     stop_check: Option<StopCheck>,
 }
 
-pub(crate) async fn run(command: NodeCommand, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+pub(crate) async fn run(
+    command: NodeCommand,
+    client: &Client,
+    config: &ClientConfig,
+    format: OutputFormat,
+) -> Result<(), CliError> {
     match command {
         NodeCommand::List => list::run(client, format).await,
         NodeCommand::Describe { node } => describe::run(node, client, format).await,
@@ -98,6 +114,8 @@ pub(crate) async fn run(command: NodeCommand, client: &Client, format: OutputFor
         }
         NodeCommand::Activate(args) => set_mode::run(&args, v1::NodeMode::Active, false, client, format).await,
         NodeCommand::MayStop(args) => may_stop::run(&args, client, format).await,
+        NodeCommand::PrepareStop(args) => prepare_stop::run(&args, client, config, format).await,
+        NodeCommand::Advertise(args) => advertise::run(args, client, format).await,
         NodeCommand::Replace(args) => replace::run(&args, client, format).await,
         NodeCommand::Remove(args) => remove::run(&args, client, format).await,
     }
