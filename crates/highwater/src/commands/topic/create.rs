@@ -6,6 +6,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{counted, print_json, print_text};
 use highwater_client::{Client, v1};
+use highwater_types::ErrorCode;
 use serde_json::json;
 
 use super::{pending_note, warn_of_expiring_keys};
@@ -27,6 +28,9 @@ pub(crate) struct CreateArgs {
     /// Set a config, such as retention.ms=7d or segment.bytes=64MiB; may be repeated
     #[arg(long = "config", value_name = "NAME=VALUE", value_parser = config::parse)]
     configs: Vec<(String, String)>,
+    /// Succeed if the topic exists, and leave it as it is
+    #[arg(long)]
+    if_not_exists: bool,
     /// Only check whether the topic could be created
     #[arg(long)]
     validate_only: bool,
@@ -41,7 +45,12 @@ pub(super) async fn run(args: CreateArgs, client: &Client, format: OutputFormat)
         configs: args.configs.into_iter().collect(),
         validate_only: args.validate_only,
     };
-    let created = client.admin().create_topic(request).await?;
+    let created = match client.admin().create_topic(request).await {
+        Err(error) if args.if_not_exists && error.code() == Some(ErrorCode::TopicAlreadyExists) => {
+            return report_existing(&args.name, args.validate_only, client, format).await;
+        }
+        created => created?,
+    };
     if format == OutputFormat::Json {
         return print_json(&json!({
             "name": args.name,
@@ -50,6 +59,7 @@ pub(super) async fn run(args: CreateArgs, client: &Client, format: OutputFormat)
             "replication_factor": created.replication_factor,
             "partitions_pending": created.partitions_pending,
             "validate_only": args.validate_only,
+            "is_new": true,
         }));
     }
     let did = if args.validate_only { "would create" } else { "created" };
@@ -60,4 +70,26 @@ pub(super) async fn run(args: CreateArgs, client: &Client, format: OutputFormat)
         created.replication_factor,
         pending_note(created.partitions_pending)
     ))
+}
+
+async fn report_existing(
+    name: &str,
+    validate_only: bool,
+    client: &Client,
+    format: OutputFormat,
+) -> Result<(), CliError> {
+    // A right to create a topic does not include the right to describe it, which only the fields of JSON need.
+    if format == OutputFormat::Table {
+        return print_text(&format!("topic {name} already exists, and stays as it is\n"));
+    }
+    let topic = client.admin().describe_topic(name, false).await?;
+    print_json(&json!({
+        "name": name,
+        "topic_id": topic.topic_id,
+        "partitions": topic.partitions.len(),
+        "replication_factor": topic.replication_factor,
+        "partitions_pending": topic.partitions.iter().filter(|partition| partition.leader_node_id.is_none()).count(),
+        "validate_only": validate_only,
+        "is_new": false,
+    }))
 }
