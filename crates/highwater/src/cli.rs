@@ -29,7 +29,7 @@ pub(crate) struct Cli {
 const WITHOUT_SERVER: [&str; 7] = ["dev", "serve", "tour", "inspect", "recover", "health", "completions"];
 
 /// Commands without JSON output. `--output` is hidden from their help.
-const WITHOUT_JSON: [&str; 5] = ["dev", "tour", "consume", "health", "completions"];
+const WITHOUT_JSON: [&str; 6] = ["dev", "tour", "export", "consume", "health", "completions"];
 
 /// Parses the command line. Exits the process if the command line is invalid or asks for help.
 pub(crate) fn parse() -> Cli {
@@ -103,6 +103,12 @@ pub(crate) enum Command {
     /// List and change quotas: how many bytes per second clients may produce and consume
     #[command(subcommand)]
     Quota(commands::quota::QuotaCommand),
+    /// Make topics, queues, users, access rules and quotas what files say. A bad file changes nothing
+    Apply(commands::apply::ApplyArgs),
+    /// Show what `apply` would change. Exits with status 3 if there is anything
+    Diff(commands::apply::DiffArgs),
+    /// Print the cluster's topics, queues, users, access rules and quotas as a file for `apply`
+    Export,
     /// List and describe consumer groups, show their lag, and reset or delete their offsets
     #[command(subcommand)]
     Group(commands::group::GroupCommand),

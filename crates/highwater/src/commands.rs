@@ -1,6 +1,7 @@
 //! Dispatches commands to their modules.
 
 pub(crate) mod acl;
+pub(crate) mod apply;
 pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod completions;
@@ -67,7 +68,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
         Command::Topic(command) => {
             block_on(async { topic::run(command, &connect(&global)?, global.output).await })
         }
-        Command::Cluster(ClusterCommand::Prepare(args)) => cluster::prepare::run(&args),
+        Command::Cluster(ClusterCommand::Prepare(args)) => cluster::prepare::run(&args, global.output),
         Command::Cluster(command) => block_on(async {
             cluster::run(command, &connect(&global)?, &global.client_config()?, global.output).await
         }),
@@ -106,6 +107,11 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
         Command::Quota(command) => {
             block_on(async { quota::run(command, &connect(&global)?, global.output).await })
         }
+        Command::Apply(args) => {
+            block_on(async { apply::apply(&args, &connect(&global)?, global.output).await })
+        }
+        Command::Diff(args) => block_on(async { apply::diff(&args, &connect(&global)?, global.output).await }),
+        Command::Export => block_on(async { apply::export(&connect(&global)?).await }),
         Command::Produce(args) => {
             block_on(async { produce::run(args, &connect(&global)?, global.output).await })
         }
@@ -141,6 +147,8 @@ fn check_json_support(command: &Command) -> Result<(), CliError> {
         | Command::User(_)
         | Command::Acl(_)
         | Command::Quota(_)
+        | Command::Apply(_)
+        | Command::Diff(_)
         | Command::Bench(_)
         | Command::Inspect(_)
         | Command::Recover(_) => return Ok(()),
@@ -150,6 +158,7 @@ fn check_json_support(command: &Command) -> Result<(), CliError> {
         }
         Command::Dev(_) => ("dev", None),
         Command::Tour => ("tour", None),
+        Command::Export => ("export", None),
         Command::Console => ("console", None),
         Command::Health(_) => ("health", None),
         Command::Completions(_) => ("completions", None),

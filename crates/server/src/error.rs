@@ -86,6 +86,9 @@ pub enum StartError {
         /// All causes.
         problems: Vec<String>,
     },
+    /// [`StartOptions::before_ready`](crate::StartOptions::before_ready) has failed.
+    #[error("{0}")]
+    BeforeReady(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// The broker did not start.
     #[error("the node cannot serve: {0}")]
     Broker(#[from] BrokerError),

@@ -22,6 +22,7 @@ mod start;
 mod tls_dialer;
 mod watch_for_failures;
 
+use std::error::Error;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -54,6 +55,20 @@ pub(crate) use self::members::Members;
 const SEED_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Number of attempts from one log message to the next.
 const ATTEMPTS_PER_LOG_LINE: u32 = 20;
+
+/// See [`StartOptions::before_ready`].
+pub type BeforeReady = BoxFuture<'static, Result<(), Box<dyn Error + Send + Sync>>>;
+
+/// What a start can have besides its [`NodeConfig`]. Begin with [`StartOptions::default`].
+#[derive(Default)]
+#[non_exhaustive]
+pub struct StartOptions {
+    /// See [`Node::start_with_journal_dir`].
+    pub journal_dir: Option<PathBuf>,
+    /// Runs once the node serves gRPC, unless it is read-only. The node becomes ready only afterwards, and an error ends
+    /// the start.
+    pub before_ready: Option<BeforeReady>,
+}
 
 /// A running node.
 pub struct Node {
@@ -99,10 +114,21 @@ impl Node {
         config: NodeConfig,
         journal_dir: Option<PathBuf>,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::start_with_options(config, StartOptions { journal_dir, before_ready: None })
+    }
+
+    /// Like [`Node::start`], with further options.
+    ///
+    /// # Errors
+    /// Also returns the errors that the options name.
+    pub fn start_with_options(
+        config: NodeConfig,
+        options: StartOptions,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
         async move {
             let environment = NodeEnvironment::machine(&config).await?;
             let bucket = open_bucket(&config)?;
-            Self::begin(config, environment, bucket, journal_dir).boxed().await
+            Self::begin(config, environment, bucket, options).boxed().await
         }
         .boxed()
     }
@@ -129,7 +155,7 @@ impl Node {
         environment: NodeEnvironment,
         bucket: Option<Arc<dyn Bucket>>,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Self::begin(config, environment, bucket, None).boxed()
+        Self::begin(config, environment, bucket, StartOptions::default()).boxed()
     }
 
     /// Returns the gRPC listen address.

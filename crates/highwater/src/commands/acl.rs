@@ -135,13 +135,13 @@ fn view(rule: &AccessRule) -> serde_json::Value {
     })
 }
 
-fn sentence(rule: &AccessRule) -> String {
+pub(crate) fn sentence(rule: &AccessRule) -> String {
     let verb = if rule.deny { "may not" } else { "may" };
     let from = if rule.host.is_empty() { String::new() } else { format!(" from {}", rule.host) };
     format!("{} {verb} {} {}{from}", escaped(&rule.user), operation_name(rule), resource(rule))
 }
 
-fn operation_name(rule: &AccessRule) -> String {
+pub(crate) fn operation_name(rule: &AccessRule) -> String {
     let name = rule.operation().as_str_name().trim_start_matches("ACCESS_OPERATION_");
     name.to_ascii_lowercase().replace('_', "-")
 }

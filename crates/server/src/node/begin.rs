@@ -3,7 +3,7 @@
 //!
 //! A start that fails or is cancelled stops what it has started, through the guards in [`Node::begin`].
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,13 +33,13 @@ use super::open_store::Location;
 use super::serve_while_starting::serve_while_starting;
 use super::start::{Addresses, NodeStart, StartedNode};
 use super::watch_for_failures::{first_failure, watch_listener, watch_node};
-use super::{Members, Node};
+use super::{BeforeReady, Members, Node, StartOptions};
 use crate::bootstrap::{Bootstrap, PendingAssignment, Stage};
 use crate::cluster_client::Channels;
 use crate::config::NodeConfig;
 use crate::error::{NodeFailure, StartError};
 use crate::front_ends::FrontEnds;
-use crate::http::{HttpPort, Readiness, console_url};
+use crate::http::{Health, HttpPort, Readiness, console_url};
 use crate::listener::admin_socket::{self, AdminSocket};
 use crate::listener::peer_port::PeerPort;
 use crate::listener::removed_nodes::closing_removed_nodes;
@@ -52,7 +52,7 @@ impl Node {
         config: NodeConfig,
         environment: NodeEnvironment,
         bucket: Option<Arc<dyn Bucket>>,
-        journal_dir: Option<PathBuf>,
+        StartOptions { journal_dir, before_ready }: StartOptions,
     ) -> Result<Self, StartError> {
         let restore_bucket = open_restore_bucket(&config)?;
         let import = ImportAtStart::read(&config)?;
@@ -98,7 +98,7 @@ impl Node {
         let listeners = [grpc_task, http_task].into_iter().chain(kafka_tasks).collect();
 
         let node = node.finish(started, &front_ends, listeners, peer_port, admin_socket);
-        let node = node.complete(import, &front_ends, amqp).await?;
+        let node = node.complete(import, before_ready, &front_ends, amqp).await?;
         cut_if_failed.disarm();
         stop_if_failed.disarm();
         Ok(node)
@@ -109,22 +109,32 @@ impl Node {
     async fn complete(
         mut self,
         import: Option<ImportAtStart>,
+        before_ready: Option<BeforeReady>,
         front_ends: &FrontEnds,
         amqp: Option<Incoming>,
     ) -> Result<Self, StartError> {
-        if let Some(import) = import {
-            let session =
-                front_ends.management.session(front_ends.gateway.session(Rights::of_node(), Origin::Client));
-            let imported = tokio::select! {
-                imported = import.run(&self, &session) => imported,
-                failure = self.failed() => return Err(failure.into()),
-            };
-            if let Err(refusal) = imported {
-                if let Err(error) = self.shutdown().await {
-                    tracing::warn!(%error, "the node did not shut down cleanly");
-                }
-                return Err(refusal);
+        let preparing = async {
+            if let Some(import) = import {
+                let session = front_ends.gateway.session(Rights::of_node(), Origin::Client);
+                import.run(&self, &front_ends.management.session(session)).await?;
             }
+            if let Some(work) = before_ready.filter(|_| self.broker.cluster().read_only().is_none()) {
+                self.readiness
+                    .set(Health::Waiting("creating the objects that the node starts with".to_owned()));
+                work.await.map_err(StartError::BeforeReady)?;
+            }
+            Ok::<_, StartError>(())
+        };
+        let prepared = tokio::select! {
+            biased;
+            prepared = preparing => prepared,
+            failure = self.failed() => return Err(failure.into()),
+        };
+        if let Err(refusal) = prepared {
+            if let Err(error) = self.shutdown().await {
+                tracing::warn!(%error, "the node did not shut down cleanly");
+            }
+            return Err(refusal);
         }
         self.listeners.extend(amqp.map(|incoming| front_ends.serve_amqp(incoming)));
         become_ready(&self.broker, &self.readiness, &self.stopping);

@@ -6,11 +6,14 @@ use crate::args::parse_bytes;
 /// Parses `NAME=VALUE`, such as `retention.ms=7d` or `segment.bytes=64MiB`.
 pub fn parse(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() => {
-            Ok((name.to_owned(), without_unit(name, value).unwrap_or_else(|| value.to_owned())))
-        }
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), plain_value(name, value))),
         _ => Err("expected NAME=VALUE, such as retention.ms=7d".to_owned()),
     }
+}
+
+/// Returns the value of a setting as the cluster takes it.
+pub fn plain_value(name: &str, value: &str) -> String {
+    without_unit(name, value).unwrap_or_else(|| value.to_owned())
 }
 
 /// Converts a value with a unit to a plain number: bytes for sizes and rates, milliseconds for `.ms`

@@ -1,0 +1,177 @@
+//! What the cluster has now. For a plan, only the kinds of objects in the files are read, so a user needs no other rights.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_client::v1::quota::Entity;
+use highwater_client::v1::{ConfigEntry, ConfigSource, CreateQueueRequest, TopicDescription};
+use highwater_client::{Admin, Client, ClientError};
+use highwater_types::topic_config::Setting;
+use highwater_types::{ConfigOverrides, ErrorCode};
+
+use super::objects::{Limits, Objects, Rule, may_take_dead_letters};
+
+#[derive(Default)]
+pub(super) struct Current {
+    pub(super) topics: BTreeMap<String, TopicDescription>,
+    /// Those of the virtual host `/`.
+    pub(super) queues: BTreeMap<String, Queue>,
+    /// The topics that were created for the queues of any host, each with the name of its queue.
+    pub(super) queue_topics: BTreeMap<String, String>,
+    /// Number of queues that a file cannot describe.
+    pub(super) queues_left_out: usize,
+    /// Everybody with a password, a rule or a quota.
+    pub(super) users: BTreeMap<String, CurrentUser>,
+    pub(super) client_ids: BTreeMap<String, Limits>,
+}
+
+pub(super) struct Queue {
+    pub(super) own: CreateQueueRequest,
+    /// Whether a file can describe all its settings.
+    pub(super) is_complete: bool,
+    pub(super) is_stream: bool,
+}
+
+#[derive(Default)]
+pub(super) struct CurrentUser {
+    pub(super) has_password: bool,
+    pub(super) rules: BTreeSet<Rule>,
+    pub(super) quota: Limits,
+}
+
+impl Current {
+    /// Reads what a plan for these objects needs.
+    pub(super) async fn of(objects: &Objects, client: &Client) -> Result<Self, ClientError> {
+        let (mut current, admin) = (Self::default(), client.admin());
+        let mut names: BTreeSet<&String> = objects.topics.keys().collect();
+        if !objects.queues.is_empty() || !objects.topics.is_empty() {
+            current.read_queues(&admin).await?;
+            // A new queue takes over the topic with its name.
+            let wanted = objects.queues.values().filter_map(|listed| listed.wanted.as_ref());
+            let queues = wanted.flat_map(|queue| [&queue.name, &queue.dead_letter_queue]);
+            names.extend(queues.filter(|name| !current.queues.contains_key(*name)));
+        }
+        if !names.is_empty() {
+            current.read_topics(&admin, |name| names.contains(name)).await?;
+        }
+        current.check_absent(objects, &admin).await?;
+        if !objects.users.is_empty() || !objects.client_ids.is_empty() {
+            current.read_access(&admin).await?;
+        }
+        Ok(current)
+    }
+
+    /// Reads all objects that a file can describe.
+    pub(super) async fn of_all(client: &Client) -> Result<Self, ClientError> {
+        let (mut current, admin) = (Self::default(), client.admin());
+        current.read_queues(&admin).await?;
+        current.keep_complete_queues();
+        let queue_topics = std::mem::take(&mut current.queue_topics);
+        current.read_topics(&admin, |name| !queue_topics.contains_key(name)).await?;
+        current.read_access(&admin).await?;
+        Ok(current)
+    }
+
+    /// Returns the kind and name of each object that the files do not mention.
+    pub(super) fn unlisted(&self, objects: &Objects) -> Vec<String> {
+        let wanted = objects.queues.values().filter_map(|listed| listed.wanted.as_ref());
+        let targets: BTreeSet<&String> = wanted.map(|queue| &queue.dead_letter_queue).collect();
+        let topics = self.topics.keys().filter(|name| !objects.topics.contains_key(*name));
+        let queues =
+            self.queues.keys().filter(|name| !objects.queues.contains_key(*name) && !targets.contains(name));
+        let users = self.users.keys().filter(|name| !objects.users.contains_key(*name));
+        let client_ids = self.client_ids.keys().filter(|name| !objects.client_ids.contains_key(*name));
+        (topics.map(|name| format!("topic {name}")))
+            .chain(queues.map(|name| format!("queue {name}")))
+            .chain(users.map(|name| format!("user {name}")))
+            .chain(client_ids.map(|name| format!("client id {name}")))
+            .collect()
+    }
+
+    /// The lists hide what the user may not see. Asking by name fails then, so that no such object counts as deleted.
+    async fn check_absent(&self, objects: &Objects, admin: &Admin) -> Result<(), ClientError> {
+        let topics = objects
+            .topics
+            .iter()
+            .filter(|(name, listed)| listed.wanted.is_none() && !self.topics.contains_key(*name));
+        admin.describe_topics(&topics.map(|(name, _)| name.clone()).collect::<Vec<_>>()).await?;
+        for (name, listed) in &objects.queues {
+            if listed.wanted.is_none()
+                && !self.queues.contains_key(name)
+                && let Err(error) = admin.describe_queue(name).await
+                && error.code() != Some(ErrorCode::UnknownQueue)
+            {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Also leaves out the queues whose dead letters go to one that is missing or left out, because `apply` would create it.
+    fn keep_complete_queues(&mut self) {
+        self.queues.retain(|_, queue| queue.is_complete);
+        loop {
+            let is_dangling = |queue: &&Queue| {
+                let target = &queue.own.dead_letter_queue;
+                !target.is_empty() && !self.queues.contains_key(target)
+            };
+            let dangling: Vec<String> =
+                self.queues.values().filter(is_dangling).map(|queue| queue.own.name.clone()).collect();
+            if dangling.is_empty() {
+                return;
+            }
+            self.queues_left_out += dangling.len();
+            dangling.iter().for_each(|name| _ = self.queues.remove(name));
+        }
+    }
+
+    async fn read_topics(
+        &mut self,
+        admin: &Admin,
+        is_wanted: impl Fn(&String) -> bool,
+    ) -> Result<(), ClientError> {
+        let all = admin.list_topics("", false).await?.into_iter().map(|topic| topic.name);
+        let described = admin.describe_topics(&all.filter(is_wanted).collect::<Vec<_>>()).await?;
+        self.topics = described.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
+        Ok(())
+    }
+
+    async fn read_queues(&mut self, admin: &Admin) -> Result<(), ClientError> {
+        for queue in admin.list_queue_settings().await? {
+            let (own, is_stream) = (queue.own.unwrap_or_default(), queue.is_stream);
+            let target = &own.dead_letter_queue;
+            let is_complete =
+                queue.is_complete && (target.is_empty() || may_take_dead_letters(target, &own.name));
+            self.queue_topics.insert(queue.owned_topic, own.name.clone());
+            self.queues_left_out += usize::from(!is_complete || !own.virtual_host.is_empty());
+            if own.virtual_host.is_empty() {
+                self.queues.insert(own.name.clone(), Queue { own, is_complete, is_stream });
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_access(&mut self, admin: &Admin) -> Result<(), ClientError> {
+        for name in admin.list_users().await? {
+            self.users.entry(name).or_default().has_password = true;
+        }
+        for rule in admin.list_access_rules().await? {
+            self.users.entry(rule.user.clone()).or_default().rules.insert(Rule::of(&rule));
+        }
+        for quota in admin.list_quotas().await? {
+            let limits =
+                Limits { produce: quota.produce_bytes_per_second(), consume: quota.consume_bytes_per_second() };
+            match quota.entity {
+                Some(Entity::User(name)) => self.users.entry(name).or_default().quota = limits,
+                Some(Entity::ClientId(name)) => _ = self.client_ids.insert(name, limits),
+                None => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the settings for topics that come from one source.
+pub(super) fn overrides(entries: &[ConfigEntry], source: ConfigSource) -> ConfigOverrides {
+    let set = entries.iter().filter(|entry| entry.source() == source && Setting::named(&entry.name).is_some());
+    set.map(|entry| (entry.name.clone(), entry.value.clone())).collect()
+}

@@ -1,0 +1,108 @@
+//! Compares the listed objects with the cluster. Changes nothing.
+
+mod queues;
+mod topics;
+mod users;
+
+use futures_util::{StreamExt as _, stream};
+use highwater_cli::error::CliError;
+use highwater_client::v1::{AddPartitionsRequest, AlterTopicConfigsRequest, CreateTopicRequest};
+use highwater_client::{Admin, Client, ClientError};
+
+use super::change::{Action, Change, Step};
+use super::current::Current;
+use super::document::{Place, Problem};
+use super::execute::CALLS_AT_ONCE;
+use super::objects::Objects;
+
+/// Which differences count.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    Everything,
+    /// Existing objects stay as they are.
+    Missing,
+}
+
+#[derive(Default)]
+pub(super) struct Plan {
+    pub(super) changes: Vec<Change>,
+    /// What cannot be changed as the files want it.
+    pub(super) problems: Vec<Problem>,
+}
+
+pub(super) async fn all(objects: &Objects, scope: Scope, client: &Client) -> Result<Plan, CliError> {
+    let (mut plan, admin) = (Plan::default(), client.admin());
+    if !objects.clusters.is_empty() {
+        let status = admin.cluster_status().await?;
+        let (name, id) = (&status.cluster_name, &status.cluster_id);
+        for (place, wanted) in objects.clusters.iter().filter(|(_, wanted)| wanted != name && wanted != id) {
+            plan.refuse(place, format!(
+                "the file is for the cluster {wanted}, but this is {name}; `highwater cluster set cluster.name=NAME` names one"
+            ));
+        }
+        if !plan.problems.is_empty() {
+            return Ok(plan);
+        }
+    }
+    let current = Current::of(objects, client).await?;
+    topics::plan(objects, &current, scope, &admin, &mut plan).await?;
+    queues::plan(objects, &current, scope, &mut plan);
+    users::plan(objects, &current, scope, &admin, &mut plan).await?;
+    plan.changes.retain(|change| {
+        !change.steps.is_empty() && (scope == Scope::Everything || change.action == Action::Create)
+    });
+    plan.validate(scope, &admin).await?;
+    Ok(plan)
+}
+
+impl Plan {
+    fn refuse(&mut self, place: &Place, message: String) {
+        self.problems.push(Problem { place: place.clone(), message });
+    }
+
+    /// Lets the cluster check the calls that it can try without a change.
+    async fn validate(&mut self, scope: Scope, admin: &Admin) -> Result<(), ClientError> {
+        let tries = self.changes.iter().flat_map(|change| change.steps.iter().map(move |step| (change, step)));
+        let tries: Vec<_> =
+            tries.map(|(change, step)| async move { (change, try_out(step, scope, admin).await) }).collect();
+        let mut tries = stream::iter(tries).buffer_unordered(CALLS_AT_ONCE);
+        while let Some((Change { kind, name, place, .. }, tried)) = tries.next().await {
+            match tried {
+                Err(error @ ClientError::Api(_)) if !error.is_retriable() => {
+                    let (object, cause) = (format!("{kind} {name}: "), error.to_string());
+                    let message = if cause.starts_with(&object) { cause } else { object + &cause };
+                    self.problems.push(Problem { place: place.clone(), message });
+                }
+                tried => tried?,
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn try_out(step: &Step, scope: Scope, admin: &Admin) -> Result<(), ClientError> {
+    let validate_only = true;
+    match step {
+        // Another starting node may just have created it.
+        Step::CreateTopic(request) if scope == Scope::Missing => admin
+            .create_topic_if_missing(CreateTopicRequest { validate_only, ..request.clone() })
+            .await
+            .map(drop),
+        Step::CreateTopic(request) => {
+            admin.create_topic(CreateTopicRequest { validate_only, ..request.clone() }).await.map(drop)
+        }
+        Step::AlterTopic(request) => admin
+            .alter_topic_configs(AlterTopicConfigsRequest { validate_only, ..request.clone() })
+            .await
+            .map(drop),
+        Step::AddPartitions(request) => {
+            admin.add_partitions(AddPartitionsRequest { validate_only, ..request.clone() }).await.map(drop)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether a limit lets less through than before. `None` is no limit.
+fn is_tighter<T: Ord>(old: Option<T>, new: Option<T>) -> bool {
+    new.is_some_and(|new| old.is_none_or(|old| new < old))
+}

@@ -1,0 +1,99 @@
+//! Plans the changes of passwords, rules and quotas. No password is ever shown.
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use highwater_client::v1::AccessRule;
+use highwater_client::v1::quota::Entity;
+use highwater_client::{Admin, ClientError};
+
+use super::{Plan, Scope};
+use crate::commands::acl::sentence;
+use crate::commands::apply::change::{Action, Change, Step};
+use crate::commands::apply::current::{Current, CurrentUser};
+use crate::commands::apply::execute::CALLS_AT_ONCE;
+use crate::commands::apply::objects::{Limits, Listed, Objects, User, size_text};
+use crate::commands::quota::quota_of;
+
+pub(super) async fn plan(
+    objects: &Objects,
+    current: &Current,
+    scope: Scope,
+    admin: &Admin,
+    plan: &mut Plan,
+) -> Result<(), ClientError> {
+    let users: Vec<_> = objects
+        .users
+        .iter()
+        .map(|(name, listed)| user(name, listed, current.users.get(name), scope, admin))
+        .collect();
+    let changes: Vec<Change> = stream::iter(users).buffered(CALLS_AT_ONCE).try_collect().await?;
+    plan.changes.extend(changes);
+    for (name, Listed { place, wanted }) in &objects.client_ids {
+        let old = current.client_ids.get(name).copied();
+        let mut change = Change::new("client id", name, action(old.is_some(), wanted.is_some()), place);
+        set_quota(
+            &mut change,
+            Entity::ClientId(name.clone()),
+            old.unwrap_or_default(),
+            wanted.unwrap_or_default(),
+        );
+        plan.changes.push(change);
+    }
+    Ok(())
+}
+
+async fn user(
+    name: &str,
+    Listed { place, wanted }: &Listed<User>,
+    known: Option<&CurrentUser>,
+    scope: Scope,
+    admin: &Admin,
+) -> Result<Change, ClientError> {
+    let (nobody, nothing) = (CurrentUser::default(), User::default());
+    let (old, new) = (known.unwrap_or(&nobody), wanted.as_ref().unwrap_or(&nothing));
+    // The password is set last, so a user without it is one whose creation was interrupted.
+    let exists = known.is_some() && (old.has_password || new.password.is_none());
+    let mut change = Change::new("user", name, action(exists, wanted.is_some()), place);
+    if exists && scope == Scope::Missing {
+        return Ok(change);
+    }
+    let add: Vec<_> = new.rules.difference(&old.rules).map(|rule| rule.for_user(name)).collect();
+    let remove: Vec<_> = old.rules.difference(&new.rules).map(|rule| rule.for_user(name)).collect();
+    add.iter().for_each(|rule| _ = change.compare("rule", None, Some(shown(rule))));
+    remove.iter().for_each(|rule| _ = change.compare("rule", Some(shown(rule)), None));
+    if !add.is_empty() || !remove.is_empty() {
+        change.steps.push(Step::ChangeRules { add, remove });
+    }
+    set_quota(&mut change, Entity::User(name.to_owned()), old.quota, new.quota);
+    if let Some(password) = &new.password
+        && !(old.has_password && admin.has_password(name, password).await?)
+    {
+        change.compare("password", old.has_password.then(|| "(old)".to_owned()), Some("(new)".to_owned()));
+        change.steps.push(Step::SetPassword(password.clone()));
+    }
+    change.warn_if(wanted.is_none(), "its programs lose their access");
+    change.steps.extend((wanted.is_none() && old.has_password).then_some(Step::DeleteUser));
+    Ok(change)
+}
+
+fn set_quota(change: &mut Change, entity: Entity, old: Limits, new: Limits) {
+    let shown = |limit: u64| (limit > 0).then(|| size_text(limit));
+    change.compare("quota.produce", shown(old.produce), shown(new.produce));
+    change.compare("quota.consume", shown(old.consume), shown(new.consume));
+    change
+        .steps
+        .extend((old != new).then(|| Step::SetQuota(quota_of(entity, Some(new.produce), Some(new.consume)))));
+}
+
+fn action(exists: bool, is_wanted: bool) -> Action {
+    match (exists, is_wanted) {
+        (_, false) => Action::Delete,
+        (true, true) => Action::Alter,
+        (false, true) => Action::Create,
+    }
+}
+
+/// A name that really ends with `*` would look like a prefix.
+fn shown(rule: &AccessRule) -> String {
+    let is_literal = !rule.prefix && rule.name.len() > 1 && rule.name.ends_with('*');
+    sentence(rule) + if is_literal { " (literal)" } else { "" }
+}

@@ -1,0 +1,308 @@
+//! Reads the files, and finds all problems that need no cluster. Only objects without a problem are returned.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read as _};
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+use highwater_cli::args::{config, parse_bytes};
+use highwater_client::v1::{AccessOperation, CreateQueueRequest, ResourceKind};
+use highwater_types::limits::{ACCESS_NAME_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX, ROUTING_NAME_BYTES_MAX};
+use highwater_types::text_file::bytes_as_utf8;
+use highwater_types::topic_config::Setting;
+use highwater_types::{ConfigOverrides, TopicName};
+
+use super::document::{Document, Field, Place, Problem};
+use super::objects::{
+    Limits, Listed, OVERFLOWS, Objects, RESOURCES, Rule, Topic, User, has_routing_length, is_queue_name,
+    may_take_dead_letters,
+};
+use crate::commands::acl::access_rule;
+
+/// All objects that a cluster can have fit into it.
+const FILE_BYTES_MAX: u64 = 64 << 20;
+
+pub(super) fn all(paths: &[PathBuf]) -> (Objects, Vec<Problem>) {
+    let (mut objects, mut problems, mut seen) = (Objects::default(), Vec::new(), BTreeSet::new());
+    let unreadable = |path: &Path, error: io::Error| Problem {
+        place: Place { file: path.display().to_string().into(), line: 0 },
+        message: format!("cannot be read: {error}"),
+    };
+    for path in paths {
+        let files = files_in(path).map_err(|error| problems.push(unreadable(path, error))).unwrap_or_default();
+        // A file that is named twice is no conflict.
+        for file in files
+            .into_iter()
+            .filter(|file| seen.insert(fs::canonicalize(file).unwrap_or_else(|_| file.clone())))
+        {
+            match contents(&file) {
+                Ok(bytes) => problems.extend(read_file(&file, &bytes, &mut objects)),
+                Err(error) => problems.push(unreadable(&file, error)),
+            }
+        }
+    }
+    (objects, problems)
+}
+
+/// Leaves out hidden files, such as those of editors and of Kubernetes, and other directories.
+fn files_in(path: &Path) -> io::Result<Vec<PathBuf>> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let mut files = fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    files.retain(|file| {
+        let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+        name.ends_with(".toml") && !name.starts_with('.')
+    });
+    files.sort();
+    if files.is_empty() {
+        Err(io::Error::other("the directory has no file that ends with .toml"))
+    } else {
+        Ok(files)
+    }
+}
+
+fn contents(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if fs::File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
+        return Err(io::Error::other(format!("it is larger than {} MiB", FILE_BYTES_MAX >> 20)));
+    }
+    Ok(bytes_as_utf8(&bytes).into_owned())
+}
+
+fn read_file(path: &Path, bytes: &[u8], objects: &mut Objects) -> Vec<Problem> {
+    let document = Document::new(path.display().to_string().into(), bytes);
+    if let Some(parsed) = document.parse(bytes) {
+        let [cluster, topics, queues, users, client_ids] =
+            document.root(&parsed).keys(["cluster", "topics", "queues", "users", "client_ids"]);
+        objects.clusters.extend(cluster.and_then(|field| Some((field.place(), field.text()?))));
+        list(topics, &mut objects.topics, topic);
+        list(queues, &mut objects.queues, queue);
+        list(users, &mut objects.users, |field| user(field, path.parent().unwrap_or(path)));
+        list(client_ids, &mut objects.client_ids, client_id);
+    }
+    document.into_problems()
+}
+
+fn list<T>(section: Option<Field<'_>>, all: &mut BTreeMap<String, Listed<T>>, read: impl Fn(Field<'_>) -> T) {
+    for field in section.into_iter().flat_map(Field::entries) {
+        let problems = field.document.problem_count();
+        let object = read(field);
+        let entries = if field.is_table() { field.entries() } else { Vec::new() };
+        let is_absent = entries.iter().any(|entry| entry.key == "absent" && entry.switch() == Some(true));
+        if is_absent && entries.len() > 1 {
+            field.reject::<()>(format!("{} is absent, so it cannot have other keys", field.key));
+        }
+        match all.entry(field.key.to_owned()) {
+            Entry::Occupied(first) => {
+                _ = field.reject::<()>(format!("{} is also in {}", field.key, first.get().place))
+            }
+            Entry::Vacant(free) if field.document.problem_count() == problems => {
+                free.insert(Listed { place: field.place(), wanted: (!is_absent).then_some(object) });
+            }
+            Entry::Vacant(_) => {}
+        }
+    }
+}
+
+fn topic(field: Field<'_>) -> Topic {
+    match TopicName::new(field.key) {
+        Ok(name) if name.is_internal() => {
+            _ = field.reject::<()>(format!("{name} is a topic of the cluster itself"))
+        }
+        Ok(_) => {}
+        Err(error) => _ = field.reject::<()>(error),
+    }
+    let [partitions, replicas, settings, _] = field.keys(["partitions", "replicas", "config", "absent"]);
+    let mut config = ConfigOverrides::new();
+    settings.into_iter().for_each(|settings| read_config(settings, "", &mut config));
+    Topic {
+        partitions: partitions.and_then(|field| number(field, 1, PARTITIONS_PER_TOPIC_MAX)),
+        replicas: replicas.and_then(|field| number(field, 1, u16::MAX.into())),
+        config,
+    }
+}
+
+/// TOML reads a name without quotes, such as `retention.ms`, as nested tables.
+fn read_config(table: Field<'_>, prefix: &str, all: &mut ConfigOverrides) {
+    for field in table.entries() {
+        let name = format!("{prefix}{}", field.key);
+        if field.is_table() {
+            read_config(field, &format!("{name}."), all);
+            continue;
+        }
+        let value = field.text().and_then(|text| {
+            let text = config::plain_value(&name, &text);
+            Setting::find(&name)
+                .and_then(|setting| setting.canonical(&text))
+                .map_or_else(|error| field.reject(error), Some)
+        });
+        if value.is_some_and(|value| all.insert(name.clone(), value).is_some()) {
+            field.reject::<()>(format!("{name} is set twice"));
+        }
+    }
+}
+
+fn queue(field: Field<'_>) -> CreateQueueRequest {
+    let [target, delivery_limit, ttl, messages, bytes, overflow, priority, order_by, expires, _] =
+        field.keys([
+            "dead_letter_queue",
+            "delivery_limit",
+            "message_ttl",
+            "max_messages",
+            "max_bytes",
+            "overflow",
+            "max_priority",
+            "order_by",
+            "expires",
+            "absent",
+        ]);
+    let names = format!("1 to {ROUTING_NAME_BYTES_MAX} bytes that do not start with amq.");
+    if !is_queue_name(field.key) {
+        field.reject::<()>(format!("the name of a queue has {names}"));
+    }
+    if let (Some(_), Some(order_by)) = (priority, order_by) {
+        order_by.reject::<()>("a queue cannot have both max_priority and order_by");
+    }
+    let target = target.and_then(|target| {
+        target.parse(&format!("another queue's name of {names}"), |name| {
+            may_take_dead_letters(name, field.key).then(|| name.to_owned())
+        })
+    });
+    let overflow = overflow.and_then(|field| {
+        let named = |text: &str| OVERFLOWS.into_iter().find(|(name, _)| *name == text);
+        field.parse("drop-oldest, reject-new or dead-letter-new", named)
+    });
+    let order_by = order_by.and_then(|field| {
+        let is_source =
+            |text: &str| text == "routing-key" || text.strip_prefix("header:").is_some_and(has_routing_length);
+        field.parse("routing-key or header:NAME", |text| is_source(text).then(|| text.to_owned()))
+    });
+    CreateQueueRequest {
+        name: field.key.to_owned(),
+        dead_letter_queue: target.unwrap_or_default(),
+        delivery_limit: delivery_limit.and_then(|field| number(field, 0, u32::MAX)),
+        message_ttl_ms: ttl.and_then(|field| milliseconds(field, 0)),
+        max_messages: messages.and_then(|field| number(field, 0, u64::MAX)),
+        max_bytes: bytes.and_then(size),
+        overflow: overflow.unwrap_or(OVERFLOWS[0]).1.into(),
+        max_priority: priority.and_then(|field| number(field, 1, u8::MAX.into())),
+        order_by: order_by.unwrap_or_default(),
+        expires_ms: expires.and_then(|field| milliseconds(field, 1)),
+        virtual_host: String::new(),
+    }
+}
+
+/// `directory` is that of the file.
+fn user(field: Field<'_>, directory: &Path) -> User {
+    check_access_name(field, field.key);
+    let [file, variable, allow, deny, quota, _] =
+        field.keys(["password_file", "password_env", "allow", "deny", "quota", "absent"]);
+    let password = match (file, variable) {
+        (None, None) => None,
+        (Some(source), _) | (_, Some(source)) if field.key == "*" => {
+            source.reject("* stands for all users, and has no password")
+        }
+        (Some(_), Some(variable)) => variable.reject("give either password_file or password_env"),
+        (Some(file), None) => password(file, |name| io::read_to_string(&*contents(&directory.join(name))?)),
+        (None, Some(variable)) => password(variable, |name| env::var(name).map_err(io::Error::other)),
+    };
+    let lists = [(allow, false), (deny, true)].into_iter().filter_map(|(list, deny)| Some((list?, deny)));
+    let rules =
+        lists.flat_map(|(list, deny)| list.elements().into_iter().flat_map(move |field| rules(field, deny)));
+    User { password, rules: rules.collect(), quota: quota.map(limits).unwrap_or_default() }
+}
+
+fn password(source: Field<'_>, read: impl FnOnce(&str) -> io::Result<String>) -> Option<String> {
+    let name = source.text()?;
+    match read(&name).as_deref().map(|text| text.trim_end_matches(['\r', '\n'])) {
+        Ok("") => source.reject(format!("the password in {name} is empty")),
+        Ok(password) => Some(password.to_owned()),
+        Err(error) => source.reject(format!("cannot read the password from {name}: {error}")),
+    }
+}
+
+/// Returns a rule for each operation.
+fn rules(field: Field<'_>, deny: bool) -> Vec<Rule> {
+    let [to, host, literal, resources @ ..] =
+        field.keys(["to", "host", "literal", "topic", "group", "transactional_id", "subject", "cluster"]);
+    let named: Vec<_> =
+        resources.into_iter().zip(RESOURCES).filter_map(|(field, (_, kind))| Some((field?, kind))).collect();
+    let (&[(resource, kind)], Some(to)) = (&named[..], to) else {
+        let example = "{ topic = \"orders\", to = [\"read\"] }";
+        return field
+            .reject(format!("a rule has one resource and its operations, as in {example}"))
+            .unwrap_or_default();
+    };
+    let name = match kind {
+        ResourceKind::Cluster => resource.parse("true", |text| (text == "true").then(|| "*".to_owned())),
+        _ => resource.text().inspect(|name| {
+            check_access_name(resource, name.strip_suffix('*').filter(|rest| !rest.is_empty()).unwrap_or(name))
+        }),
+    };
+    let host = host.and_then(|field| field.parse("an IP address", |text| text.parse::<IpAddr>().ok()));
+    let (name, is_literal) = (name.unwrap_or_default(), literal.and_then(Field::switch) == Some(true));
+    let operations = to.elements();
+    if operations.is_empty() {
+        to.reject::<()>("a rule needs at least one operation");
+    }
+    let operations = operations.into_iter().filter_map(|field| {
+        field.parse(
+            "all, read, write, create, delete, alter, describe, describe-configs or alter-configs",
+            |text| {
+                let name = format!("ACCESS_OPERATION_{}", text.to_uppercase().replace('-', "_"));
+                AccessOperation::from_str_name(&name)
+                    .filter(|operation| *operation != AccessOperation::Unspecified)
+            },
+        )
+    });
+    let rule = |operation| {
+        let rule = Rule::of(&access_rule("", operation, kind, &name));
+        let rule = if is_literal { Rule { name: name.clone(), prefix: false, ..rule } } else { rule };
+        Rule { deny, host: host.map(|host| host.to_string()).unwrap_or_default(), ..rule }
+    };
+    operations.map(rule).collect()
+}
+
+fn client_id(field: Field<'_>) -> Limits {
+    check_access_name(field, field.key);
+    let [quota, _] = field.keys(["quota", "absent"]);
+    quota.map(limits).unwrap_or_default()
+}
+
+fn limits(field: Field<'_>) -> Limits {
+    let [produce, consume] = field.keys(["produce", "consume"]).map(|limit| limit.and_then(size).unwrap_or(0));
+    Limits { produce, consume }
+}
+
+fn check_access_name(field: Field<'_>, name: &str) {
+    if !(1..=ACCESS_NAME_BYTES_MAX).contains(&name.len()) || name.contains(char::is_control) {
+        field.reject::<()>(format!("a name has 1 to {ACCESS_NAME_BYTES_MAX} bytes, and no control characters"));
+    }
+}
+
+fn number<T: std::str::FromStr + PartialOrd + std::fmt::Display>(
+    field: Field<'_>,
+    min: T,
+    max: T,
+) -> Option<T> {
+    let takes = format!("a number from {min} to {max}");
+    field.parse(&takes, |text| text.parse().ok().filter(|number| (min..=max).contains(number)))
+}
+
+fn size(field: Field<'_>) -> Option<u64> {
+    field.parse("a size such as \"10MiB\"", parse_bytes)
+}
+
+fn milliseconds(field: Field<'_>, min: u64) -> Option<u64> {
+    let takes = if min > 0 {
+        "a time above 0 with its unit, such as \"1h\""
+    } else {
+        "a time with its unit, such as \"1h\""
+    };
+    field.parse(takes, |text| {
+        u64::try_from(humantime::parse_duration(text).ok()?.as_millis()).ok().filter(|ms| *ms >= min)
+    })
+}
