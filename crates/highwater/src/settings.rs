@@ -19,6 +19,7 @@ mod flags;
 mod released;
 mod setting;
 mod setting_error;
+mod standalone;
 mod value;
 
 pub(crate) use effective_settings::{EffectiveSetting, EffectiveSettings};

@@ -3,6 +3,7 @@
 
 mod support;
 
+mod apply;
 mod catch_up_memory;
 mod certificate_changes;
 mod cluster_init_and_recover;
@@ -20,5 +21,7 @@ mod queue_commands;
 mod released;
 mod secrets_in_output;
 mod secure_cluster;
+mod standalone;
+mod stop_hook;
 mod tracing_and_slow_calls;
 mod typed_documents;

@@ -132,6 +132,12 @@ pub(crate) async fn run(args: DevArgs) -> Result<(), CliError> {
         amqp_port,
         http_port,
     } = args.run;
+    // Only the first process of a container has this id.
+    if std::process::id() == 1 {
+        highwater_cli::output::say(
+            "warning: nothing outside this container can reach `dev`; run `serve` with HIGHWATER_STANDALONE=true instead",
+        );
+    }
     if let Some(bucket) = &bucket {
         bucket.create()?;
     }

@@ -11,12 +11,13 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{Table, print_json, print_text, say};
 use highwater_cli::serve_config::LogFormat;
-use highwater_server::{GRPC_PORT, Node, NodeConfig};
+use highwater_server::{GRPC_PORT, Node, NodeConfig, StartOptions};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::renew_certificates::renew_certificates;
 use super::SLOW_BUILD_WARNING;
+use super::apply::ApplyAtStart;
 use super::run_node::{self, Notices, StopOn};
 use crate::settings::{EffectiveSetting, EffectiveSettings, Flags, Origin, describe_problems, example_file};
 
@@ -70,6 +71,7 @@ impl ServeArgs {
                 .and_then(|_| highwater_server::open_restore_bucket(&effective.config.node))
                 .and_then(|_| highwater_server::check_definitions(&effective.config.node))
                 .map_err(|error| CliError::NodeStart(error.into()))?;
+            effective.config.apply_file.as_deref().map(ApplyAtStart::read).transpose()?;
             show(&effective.rows, format)
         })
     }
@@ -88,7 +90,7 @@ pub(crate) async fn run(effective: EffectiveSettings, args: &ServeArgs) -> Resul
         SLOW_BUILD_WARNING.map(str::to_owned),
     ];
     let announce = |node: &Node| {
-        announce(node, notices)?;
+        announce(node, notices, config.is_standalone)?;
         for warning in warnings.into_iter().flatten() {
             match notices {
                 Notices::Text => say(&format!("warning: {warning}")),
@@ -100,7 +102,12 @@ pub(crate) async fn run(effective: EffectiveSettings, args: &ServeArgs) -> Resul
     // Install the handler before the node starts, even if the node has no certificates to reload. Without a
     // handler, SIGHUP would terminate the process.
     let hangup = signal(SignalKind::hangup()).map_err(CliError::Start)?;
-    let start = Node::start_with_journal_dir(config.node, config.journal_dir);
+    let mut options = StartOptions::default();
+    options.journal_dir = config.journal_dir;
+    if let Some(path) = &config.apply_file {
+        options.before_ready = Some(ApplyAtStart::read(path)?.run(&config.node.data));
+    }
+    let start = Node::start_with_options(config.node, options);
     run_node::run(start, notices, args.stop_on(), announce, async |node| {
         renew_certificates(node, args, hangup).await
     })
@@ -132,7 +139,7 @@ fn source_name(origin: &Origin) -> &'static str {
 }
 
 /// Reports the node's addresses, together with commands to try next.
-fn announce(node: &Node, notices: Notices) -> Result<(), CliError> {
+fn announce(node: &Node, notices: Notices, is_standalone: bool) -> Result<(), CliError> {
     let (id, data) = (node.id(), node.data().display());
     let (grpc, peer, http) = (node.grpc_address(), node.peer_address(), node.http_address());
     let kafka = node.kafka_address().map(|address| address.to_string());
@@ -143,7 +150,7 @@ fn announce(node: &Node, notices: Notices) -> Result<(), CliError> {
         tracing::info!(node = id.0, %grpc, %peer, %http, kafka, amqp, management, %data, version, "the node is running");
         return Ok(());
     }
-    let server = if grpc.port() == GRPC_PORT && grpc.ip().is_loopback() {
+    let server = if grpc.port() == GRPC_PORT && (grpc.ip().is_loopback() || is_standalone) {
         String::new()
     } else {
         format!(" --server {grpc}")
@@ -151,12 +158,21 @@ fn announce(node: &Node, notices: Notices) -> Result<(), CliError> {
     let kafka = kafka.map(|address| format!("\n  Kafka {address}")).unwrap_or_default();
     let amqp = amqp.map(|address| format!("\n  AMQP  {address}")).unwrap_or_default();
     let management = management.map(|address| format!("\n  /api  {address}")).unwrap_or_default();
+    let ways_in = match node.kafka_external_address().filter(|_| is_standalone) {
+        Some(external) => format!(
+            "\nOther containers connect to these ports. From the host, Kafka's clients use port {}. The console is at \
+             http://localhost:{}/.\n",
+            external.port(),
+            http.port()
+        ),
+        None => String::new(),
+    };
     print_text(&format!(
         "highwater {version} is running as node {id}\n\
          \n  gRPC  {grpc}{kafka}{amqp}{management}\
          \n  peer  {peer}\
          \n  HTTP  http://{http}/readyz\
-         \n  data  {data}\n\
+         \n  data  {data}\n{ways_in}\
          \nSee `highwater cluster describe{server}` and `highwater topic list{server}`.\n"
     ))
 }
@@ -187,7 +203,9 @@ fn exposure_warning(config: &NodeConfig) -> Option<String> {
         return None;
     }
     let listeners = [("gRPC", config.grpc), ("peer", config.peer), ("HTTP", config.http)];
-    let listeners = listeners.into_iter().chain(config.kafka.map(|address| ("Kafka", address)));
+    let listeners = listeners
+        .into_iter()
+        .chain(config.kafka.into_iter().chain(config.kafka_external).map(|address| ("Kafka", address)));
     let listeners = listeners.chain(config.amqp.map(|address| ("AMQP", address)));
     let listeners = listeners.chain(config.management.map(|address| ("HTTP", address)));
     let exposed = listeners.filter(|(_, address)| !address.ip().is_loopback());

@@ -15,6 +15,16 @@ const MIB: u64 = 1 << 20;
 /// All settings of `serve`. TOML requires settings without a table to come first.
 pub(crate) const SETTINGS: &[Setting] = &[
     Setting {
+        name: "standalone",
+        kind: Kind::Switch,
+        default: Is("false"),
+        example: "true",
+        documentation: "Runs a cluster of one node without logins, for development and tests in a container. Changes \
+                        only defaults: node 1 serves all protocols and the console on all addresses, and creates \
+                        the topics that Kafka clients ask for.",
+        store: |config, value| config.is_standalone = value.switch(),
+    },
+    Setting {
         name: "insecure",
         kind: Kind::Switch,
         default: Is("false"),
@@ -374,6 +384,16 @@ pub(crate) const SETTINGS: &[Setting] = &[
         store: |config, value| config.node.skips_unsupported_definitions = value.switch(),
     },
     Setting {
+        name: "apply.file",
+        kind: Kind::File,
+        default: Unset,
+        example: "/etc/highwater/objects.toml",
+        documentation: "A file or directory for `highwater apply`. At each start, the node creates the topics, queues \
+                        and users in it that are missing, before it is ready. It changes and deletes nothing. A bad \
+                        file stops the start.",
+        store: |config, value| config.apply_file = Some(value.text().into()),
+    },
+    Setting {
         name: "http.api",
         kind: Kind::Switch,
         default: Is("false"),
@@ -388,7 +408,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         default: Is(""),
         example: "highwater,node-1.example.com",
         documentation: "Names by which clients may reach the HTTP API without a login. IP addresses and \
-                        localhost always work. Any other name might belong to a foreign web page.",
+                        localhost always work, and * stands for all names without a dot. Any other name might \
+                        belong to a foreign web page.",
         store: |config, value| config.node.http_hosts = value.endpoints(),
     },
     Setting {

@@ -10,7 +10,7 @@ use super::collected_values::{CollectedValues, GivenValue};
 use super::definitions::SETTINGS;
 use super::setting::{Default, Setting};
 use super::setting_error::{Origin, SettingError};
-use super::{Flags, environment, file};
+use super::{Flags, environment, file, standalone};
 
 #[derive(Debug)]
 pub(crate) struct EffectiveSettings {
@@ -47,7 +47,7 @@ impl EffectiveSettings {
 
         let mut effective = Self { config: ServeConfig::blank(), rows: Vec::new() };
         for setting in SETTINGS {
-            let given = values.last(setting).cloned().or_else(|| default(setting));
+            let given = values.last(setting).cloned().or_else(|| effective.default(setting));
             if given.is_none() && setting.default == Default::Required && values.is_complete_for(&[setting]) {
                 values.add_error(SettingError::Missing { setting });
             }
@@ -56,7 +56,8 @@ impl EffectiveSettings {
         // Without seeds or initial voters, the node waits for `highwater cluster init`. A node started by `dev`
         // bootstraps a cluster immediately instead. Here, this would create a second cluster if the user forgot
         // these settings.
-        effective.config.node.awaits_init = true;
+        effective.config.node.awaits_init = !effective.config.is_standalone;
+        effective.check_standalone(&mut values);
         effective.check_complete(["tls.ca", "tls.certificate", "tls.key"], &mut values);
         effective.check_complete(["oidc.issuer", "oidc.audience"], &mut values);
         for pair in
@@ -82,6 +83,31 @@ impl EffectiveSettings {
             None => (None, Origin::Default),
         };
         self.rows.push(EffectiveSetting { name: setting.name, value, origin });
+    }
+
+    /// Depends on the settings that were taken before.
+    fn default(&self, setting: &'static Setting) -> Option<GivenValue> {
+        let changed =
+            standalone::default_of(setting.name, &self.config.node).filter(|_| self.config.is_standalone);
+        let text = match (&changed, setting.default) {
+            (Some(text), _) => text,
+            (None, Default::Is(text)) => text,
+            (None, Default::Required | Default::Unset) => return None,
+        };
+        let value = setting.kind.parse(text).expect("a default is valid");
+        Some(GivenValue { setting, value, origin: Origin::Default })
+    }
+
+    fn check_standalone(&self, values: &mut CollectedValues) {
+        let node = &self.config.node;
+        for (name, is_empty) in
+            [("cluster.seeds", node.seeds.is_empty()), ("cluster.first_voters", node.first_voters.is_empty())]
+        {
+            if self.config.is_standalone && !is_empty {
+                let setting = find_existing(name);
+                values.add_error(SettingError::NotStandalone { origin: self.origin(setting), setting });
+            }
+        }
     }
 
     /// Checks that either all or none of a feature's settings are given.
@@ -133,6 +159,8 @@ impl EffectiveSettings {
             let advertise = Setting::find(&setting.name.replace("listen", "advertise"));
             if let Some(advertise) = advertise
                 && address.ip().is_unspecified()
+                // A single node tells each client the address at which that client has reached it.
+                && !self.config.is_standalone
                 && self.is_unset(advertise)
                 && values.is_complete_for(&[setting, advertise])
             {
@@ -167,12 +195,4 @@ fn collide(one: SocketAddr, other: SocketAddr) -> bool {
 /// Looks up a setting that is known to exist.
 fn find_existing(name: &str) -> &'static Setting {
     Setting::find(name).expect("the setting is defined")
-}
-
-fn default(setting: &'static Setting) -> Option<GivenValue> {
-    let Default::Is(text) = setting.default else {
-        return None;
-    };
-    let value = setting.kind.parse(text).expect("a default is valid");
-    Some(GivenValue { setting, value, origin: Origin::Default })
 }

@@ -57,9 +57,9 @@ pub(crate) enum SettingError {
     WrongValue { origin: Origin, setting: &'static Setting, text: String },
     #[error("{origin}: {setting} contains {element} twice")]
     Repeated { origin: Origin, setting: &'static Setting, element: String },
-    #[error("{setting} must be given: write {} = {} {} in the file, or set --{} or {}",
+    #[error("{setting} must be given: write {} = {} {} in the file, or set --{} or {}{}",
             .setting.section_and_key().1, .setting.literal(.setting.example), place(.setting),
-            .setting.flag(), .setting.variable())]
+            .setting.flag(), .setting.variable(), standalone_advice(.setting))]
     Missing { setting: &'static Setting },
     /// The listener is reachable from other machines without TLS or authentication, and the user has not
     /// allowed this explicitly.
@@ -69,6 +69,8 @@ pub(crate) enum SettingError {
          true)"
     )]
     NotLoopback { origin: Origin, setting: &'static Setting, address: SocketAddr },
+    #[error("{origin}: a standalone node is a cluster by itself: remove either {setting} or standalone")]
+    NotStandalone { origin: Origin, setting: &'static Setting },
     /// Only some of the settings of a feature are given.
     #[error("{setting} is missing: {needed} belong together")]
     Incomplete { setting: &'static Setting, needed: String },
@@ -94,6 +96,16 @@ fn suggestion(name: Option<impl fmt::Display>) -> String {
         || "; `highwater serve --example` shows all settings".to_owned(),
         |name| format!("; did you mean {name}?"),
     )
+}
+
+/// The missing id is the error of a start without any settings.
+fn standalone_advice(setting: &Setting) -> &'static str {
+    match setting.name {
+        "node.id" => {
+            ". For a single node without logins, as in development, set HIGHWATER_STANDALONE=true instead"
+        }
+        _ => "",
+    }
 }
 
 fn place(setting: &Setting) -> String {

@@ -160,7 +160,10 @@ impl Kind {
             Self::Listen => text.parse().ok().map(Value::Listen),
             Self::Endpoint => is_endpoint(text).then(|| Value::Text(text.to_owned())),
             Self::Endpoints | Self::Hosts => {
-                let is_valid = if matches!(self, Self::Hosts) { is_host_name } else { is_endpoint };
+                let is_valid = |text: &str| match self {
+                    Self::Hosts => text == "*" || is_host_name(text),
+                    _ => is_endpoint(text),
+                };
                 let endpoints = split_list(text)?;
                 let all = endpoints.iter().all(|endpoint| is_valid(endpoint));
                 all.then(|| Value::Endpoints(endpoints.into_iter().map(str::to_owned).collect()))

@@ -56,6 +56,11 @@ impl SecureCluster {
         self.nodes.push((node, process));
     }
 
+    pub(crate) fn wait_until_ready(&self, node: u8) {
+        let url = format!("http://{}:7402", self.host(node));
+        wait_for("the node is ready", || self.run(None, &["health", "--url", &url]).status.success());
+    }
+
     /// Returns the loopback address of a node. No other cluster uses it.
     pub(crate) fn host(&self, node: u8) -> String {
         let [_, _, high, low] = std::process::id().to_be_bytes();

@@ -11,6 +11,10 @@ pub struct ServeConfig {
     pub node: NodeConfig,
     /// Directory of the journal. Without it, the journal is in the data directory.
     pub journal_dir: Option<PathBuf>,
+    /// Whether the node is a cluster by itself, with the defaults for one container.
+    pub is_standalone: bool,
+    /// A file or directory for `highwater apply`, whose missing objects the node creates before it is ready.
+    pub apply_file: Option<PathBuf>,
     /// Log filter, such as `info,highwater_storage=debug`.
     pub log_level: String,
     /// Applies to the log on stderr.
@@ -36,6 +40,8 @@ impl ServeConfig {
         Self {
             node: NodeConfig { admin_socket: true, ..NodeConfig::local(PathBuf::new()) },
             journal_dir: None,
+            is_standalone: false,
+            apply_file: None,
             log_level: String::new(),
             log_format: LogFormat::Text,
             otlp_endpoint: None,

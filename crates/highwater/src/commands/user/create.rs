@@ -1,7 +1,7 @@
 //! `highwater user create`: creates a user, and prints or saves the login for the user's programs.
 
 use std::fs::{self, OpenOptions};
-use std::io::Write as _;
+use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -13,6 +13,7 @@ use highwater_cli::output::{escaped, print_json, print_text};
 use highwater_client::v1::{AccessOperation, ResourceKind};
 use highwater_client::{Client, ClientConfig, ClientError, Profile, SystemRandom};
 use highwater_types::Random as _;
+use highwater_types::text_file::bytes_as_utf8;
 use serde_json::json;
 
 use crate::commands::acl::access_rule;
@@ -78,8 +79,8 @@ pub(super) async fn run(
 ) -> Result<(), CliError> {
     let password = match &args.password_file {
         Some(path) => {
-            let text =
-                fs::read_to_string(path).map_err(|cause| CliError::Secrets { path: path.clone(), cause })?;
+            let text = fs::read(path).and_then(|bytes| io::read_to_string(&*bytes_as_utf8(&bytes)));
+            let text = text.map_err(|cause| CliError::Secrets { path: path.clone(), cause })?;
             text.trim_end_matches(['\r', '\n']).to_owned()
         }
         None => random_password(),
