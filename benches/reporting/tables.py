@@ -21,6 +21,7 @@ from .idle_clients import idle_clients
 from .large_cluster import large_cluster
 from .lengths import Lengths
 from .limited_disks import limited_disks
+from .many_objects import many_objects
 from .many_queues import many_queues
 from .measurement import SIZES, Comparison, Turns, cluster_options, heading, latency, queue_load, rounded, row, warmed_up
 from .memory_limit import memory_limit
@@ -136,6 +137,7 @@ WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "steady": steady, "schemas": schemas,
     "ordered-queues": ordered_queues, "many-queues": many_queues, "growth": growth, "disturbances": disturbances,
     "idle-clients": idle_clients, "serial-stage": serial_stage, "large-cluster": large_cluster, "churn": churn,
+    "many-objects": many_objects,
 }
 # These take as long as all others together.
 ONLY_BY_NAME = {"steady", "large-cluster", "churn"}
