@@ -1,16 +1,25 @@
-# Image name, as your cluster pulls it. No image is published: build it with deploy/Dockerfile.
+# `helm upgrade --reuse-values` ignores this file. So the templates treat a missing value like an empty one, and the
+# default of each value that chart 0.4.0 did not have is empty or false.
+
+# Image name, as your cluster pulls it.
 image: highwater
-# Image tag. If empty, the chart's appVersion is used.
+# Image tag, in quotes. If empty, the chart's appVersion is used.
 tag: ""
 # Names of the secrets for a registry that requires a login.
 imagePullSecrets: []
 
-# Number of nodes. The secret must contain a file for each of them.
+# Number of nodes. The secret must contain a file for each of them. 0 stops the cluster, and keeps its data.
 nodes: 3
-# Secret with the files node-1.toml, node-2.toml and so on, and admin.toml, as `highwater cluster prepare` wrote them.
+# Secret with the files node-1.toml, node-2.toml and so on, and admin.toml. `highwater cluster prepare --kubernetes`
+# calls it RELEASE-nodes.
 secret: highwater-nodes
 
-# Optional secret with variables for all nodes, such as HIGHWATER_STORAGE_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+# Settings of all nodes, as `highwater serve --example` lists them. They override the nodes' files and envSecret, and a
+# change restarts the nodes. $(NODE) stands for the number of the node.
+#   topic.partitions: 6
+#   storage.url: s3://backups/highwater?region=eu-west-1
+settings: {}
+# Optional secret with variables for all nodes, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 envSecret: ""
 
 storage:
@@ -19,19 +28,7 @@ storage:
   # Storage class. If empty, the cluster's default is used.
   className: ""
 
-# A service for each node, for clients outside Kubernetes. The nodes need `highwater cluster prepare --external`.
-external:
-  enabled: false
-  # LoadBalancer, or ClusterIP behind a gateway of your own.
-  type: LoadBalancer
-  # Annotations of each service. NODE stands for the number of its node.
-  #   external-dns.alpha.kubernetes.io/hostname: highwater-NODE.example.com
-  annotations: {}
-
-# Before a node stops, it waits up to this long until the others have a majority in sync without it.
-stopWaitSeconds: 300
-
-# Memory beyond a few hundred MB serves as page cache.
+# Memory beyond a few hundred MB serves as page cache. A node plans with its limit, so request all of it in production.
 resources:
   requests:
     cpu: 500m
@@ -39,14 +36,76 @@ resources:
   limits:
     memory: 4Gi
 
-# Annotations for a Prometheus server that discovers its targets by them. The server needs a user with the
-# right to describe the cluster (docs/monitoring.md). It also needs insecure_skip_verify, because the
-# certificates contain the names of the nodes, not the addresses of their pods.
+# How the nodes are spread over machines. They always prefer different zones.
+#   strict      Two nodes never share a machine. A node without a machine of its own waits for one.
+#   even        Nodes share a machine only if there are fewer usable machines than nodes.
+#   preferred   Nodes also share a machine if the others have no room, or cannot reach the volume.
+# If empty: even, but a release that has preferred keeps it. That includes all releases of chart 0.4.0.
+spread: ""
+# Select the machines that the nodes and the Jobs run on.
+nodeSelector: {}
+tolerations: []
+
+# Services for clients outside Kubernetes.
+external:
+  # A service for each node, RELEASE-NUMBER-external. The nodes need `highwater cluster prepare --external`.
+  enabled: false
+  # LoadBalancer, or ClusterIP behind a gateway of your own. It also applies to the shared service.
+  type: LoadBalancer
+  # Annotations of each node's service. NODE stands for the number of its node.
+  #   external-dns.alpha.kubernetes.io/hostname: highwater-NODE.example.com
+  annotations: {}
+  # One service for all ready nodes, RELEASE-external. The nodes need `highwater cluster prepare --also-name`.
+  shared:
+    enabled: false
+    annotations: {}
+
+# Topics, queues, users, rights and quotas. A Job runs `highwater apply` after each install and upgrade.
+apply:
+  # The text of each file, by its name. Names end in .toml.
+  files: {}
+  # Optional secret whose keys appear as files beside them, for password_file.
+  secret: ""
+  # Allows changes that can delete records.
+  allowDestructive: false
+
+# Upgrades even if a node is down. Set it on the command line, and only for the upgrade that repairs the cluster.
+skipUpgradeCheck: false
+# Before a node stops, it waits up to this long until the others have a majority in sync without it.
+stopWaitSeconds: 300
+
+serviceAccount:
+  # An existing account for the nodes and the Jobs. If empty, the chart creates one with the release's name for the
+  # nodes. A release of chart 0.4.0 keeps the account `default` until you set a name or annotations.
+  name: ""
+  # Annotations of the created account, such as a role for the bucket.
+  #   eks.amazonaws.com/role-arn: arn:aws:iam::111122223333:role/highwater
+  annotations: {}
+
+# Leaves out the user and group id 65532, for platforms that assign their own, such as OpenShift.
+omitUserIds: false
+
+# A PodMonitor for the Prometheus Operator.
+podMonitor:
+  enabled: false
+  # Secret with the keys username, password and ca.pem. If empty: RELEASE-metrics.
+  secret: ""
+
+# Annotations of the nodes' pods, for example for a Prometheus server that discovers its targets by them. That server
+# needs a user who may describe the cluster (docs/monitoring.md), and server_name: RELEASE.NAMESPACE.svc.
 #   prometheus.io/scrape: "true"
 #   prometheus.io/scheme: https
 #   prometheus.io/port: "7402"
 podAnnotations: {}
 
-# Select the machines that the nodes run on.
-nodeSelector: {}
-tolerations: []
+# Changes to the chart's objects, for all that has no value of its own. Maps are merged, and so are lists of objects
+# with names. Other lists are replaced, and null removes a field. The keys are statefulSet, service, clientService,
+# externalService, sharedService, podDisruptionBudget, serviceAccount, podMonitor, checkJob, applyJob and applyConfigMap.
+#   statefulSet:
+#     spec:
+#       template:
+#         spec:
+#           priorityClassName: databases
+#           containers:
+#             - {name: highwater, imagePullPolicy: Always}
+merge: {}

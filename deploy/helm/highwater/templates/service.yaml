@@ -1,9 +1,8 @@
-# Gives each node its own DNS name, which is also in its certificate: highwater-1.highwater.default.svc.
+{{- /* Gives each node its own DNS name, which is also in its certificate: highwater-1.highwater.default.svc. */}}
+{{- define "highwater.service" -}}
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "highwater.labels" . | nindent 4 }}
+metadata: {{- include "highwater.metadata" (list . "") | nindent 2 }}
 spec:
   clusterIP: None
   # The nodes have to reach each other before they are ready, to bootstrap their cluster.
@@ -16,3 +15,5 @@ spec:
     - {name: kafka, port: 9092}
     - {name: amqp, port: 5672}
     - {name: management, port: 15672}
+{{- end }}
+{{- include "highwater.merged" (list (include "highwater.service" .) (.Values.merge).service) }}

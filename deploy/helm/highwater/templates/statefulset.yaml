@@ -1,11 +1,10 @@
+{{- define "highwater.statefulSet" -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "highwater.labels" . | nindent 4 }}
+metadata: {{- include "highwater.metadata" (list . "") | nindent 2 }}
 spec:
   serviceName: {{ .Release.Name }}
-  replicas: {{ .Values.nodes }}
+  replicas: {{ int .Values.nodes }}
   ordinals:
     start: 1
   # Start all nodes at once, because none is ready until a majority is running. Updates still restart one node
@@ -15,50 +14,24 @@ spec:
   minReadySeconds: 30
   selector:
     matchLabels: {{- include "highwater.selector" . | nindent 6 }}
+  # Nothing in here may depend on the number of nodes, or adding a node would restart all others.
   template:
     metadata:
       labels: {{- include "highwater.labels" . | nindent 8 }}
       {{- with .Values.podAnnotations }}
-      annotations:
-        {{- range $name, $value := . }}
-        {{ $name }}: {{ $value | quote }}
-        {{- end }}
+      annotations: {{- include "highwater.strings" . | nindent 8 }}
       {{- end }}
     spec:
+      {{- include "highwater.pod" . | nindent 6 }}
+      {{- include "highwater.placement" . | nindent 6 }}
+      {{- if or (.Values.serviceAccount).name (include "highwater.createsAccount" .) }}
+      serviceAccountName: {{ (.Values.serviceAccount).name | default .Release.Name | quote }}
+      {{- end }}
       # Before a node stops, it takes a last checkpoint.
       terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 120 }}
-      automountServiceAccountToken: false
-      # A service called highwater would add variables such as HIGHWATER_PORT, which the node rejects as unknown settings.
-      enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {{- include "highwater.selector" . | nindent 14 }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ . }}
-        {{- end }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
       containers:
         - name: highwater
-          image: "{{ .Values.image }}:{{ .Values.tag | default .Chart.AppVersion }}"
+          {{- include "highwater.container" . | nindent 10 }}
           args: [serve, --config, /etc/highwater/node-$(NODE).toml]
           {{- with .Values.envSecret }}
           envFrom:
@@ -73,6 +46,7 @@ spec:
             # For the command line in this container.
             - name: HIGHWATER_PROFILE
               value: /etc/highwater/admin.toml
+            {{- include "highwater.settings" . | nindent 12 }}
           ports:
             - {name: grpc, containerPort: 7400}
             - {name: peer, containerPort: 7401}
@@ -84,12 +58,17 @@ spec:
           lifecycle:
             preStop:
               exec:
+                {{- if include "highwater.isOldImage" . }}
+                command: [/highwater, node, may-stop, "--server=unix:/var/lib/highwater/admin.sock",
+                  --timeout={{ int .Values.stopWaitSeconds }}s]
+                {{- else }}
                 command:
                   - /highwater
                   - node
-                  - may-stop
+                  - prepare-stop
                   - --server=unix:/var/lib/highwater/admin.sock
-                  - --timeout={{ .Values.stopWaitSeconds }}s
+                  - --timeout={{ int .Values.stopWaitSeconds }}s
+                {{- end }}
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 5
@@ -101,11 +80,6 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
           volumeMounts:
             - {name: data, mountPath: /var/lib/highwater}
             # Mount the whole folder, not single files, so that renewed certificates reach the running node.
@@ -113,16 +87,22 @@ spec:
       volumes:
         - name: nodes
           secret:
-            secretName: {{ .Values.secret }}
+            secretName: {{ .Values.secret | quote }}
             defaultMode: 0440
+  # Immutable: even one more label would make the upgrade of every installed release fail.
   volumeClaimTemplates:
-    - metadata:
+    # The API server fills in these two fields if they are missing, which Argo CD reports as a difference.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.storage.className }}
-        storageClassName: {{ . }}
+        storageClassName: {{ . | quote }}
         {{- end }}
         resources:
           requests:
             storage: {{ .Values.storage.size }}
+{{- end }}
+{{- include "highwater.merged" (list (include "highwater.statefulSet" .) (.Values.merge).statefulSet) }}
