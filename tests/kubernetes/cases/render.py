@@ -1,0 +1,138 @@
+"""Checks what Helm renders and what it refuses, without a cluster."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import time
+from pathlib import Path
+
+from runner import checkout, readme
+from runner.checkout import CHART
+from runner.checks import expect, expect_equal, output, refusal
+from stand_in.api import Object
+
+# Every value of chart 0.4.0.
+RELEASED_VALUES: Object = {
+    "image": "registry.example.com/highwater", "tag": "0.4.0", "imagePullSecrets": ["login"], "nodes": 5, "secret": "files",
+    "envSecret": "bucket", "storage": {"size": "1Ti", "className": "fast"}, "stopWaitSeconds": 60,
+    "external": {"enabled": True, "type": "NodePort", "annotations": {"name": "node-NODE", "internal": True}},
+    "resources": {"limits": {"memory": "2Gi"}}, "podAnnotations": {"prometheus.io/port": 7402},
+    "nodeSelector": {"disk": "ssd"}, "tolerations": [{"key": "storage", "operator": "Exists"}],
+}
+ALL_OBJECTS: Object = {
+    "external": {"enabled": True, "shared": {"enabled": True}}, "podMonitor": {"enabled": True},
+    "apply": {"files": {"shop.toml": "topics.orders = {}\n"}, "secret": "passwords"}, "settings": {"http.api": True},
+}
+REFUSED: list[tuple[Object, str]] = [
+    ({"node": 4}, "node"),
+    ({"tag": 1.10}, "tag"),
+    ({"nodes": -1}, "nodes"),
+    ({"storage": {"class": "fast"}}, "class"),
+    ({"spread": "always"}, "spread"),
+    ({"merge": {"deployment": {}}}, "deployment"),
+    ({"settings": {"HIGHWATER_LOG": "debug"}}, "HIGHWATER_LOG"),
+    ({"settings": {"node.id": 1}}, "node.id"),
+    ({"settings": {"http.api": True, "http": {"api": False}}}, "twice"),
+    ({"apply": {"files": {"shop.yaml": ""}}}, "shop.yaml"),
+    ({"apply": {"files": {"shop.toml": ""}}, "tag": "0.4.0"}, "0.5.0"),
+]
+
+
+def play(folder: Path) -> None:
+    began = time.monotonic()
+    output("helm", "lint", "--strict", CHART)
+    for values, reason in REFUSED:
+        said = refusal("helm", "template", "shop", CHART, "--values", "-", stdin=json.dumps(values))
+        expect(reason in said, f"the refusal of {values} does not name {reason}: {said}")
+    examples = [text for blocks in readme.sections().values() for language, text in blocks if language == "yaml"]
+    for example in examples:
+        output("helm", "template", "shop", CHART, "--values", "-", stdin=example)
+    _released_values_keep_their_meaning(folder)
+    _old_images_get_no_new_commands()
+    _no_selector_takes_a_job_for_a_node()
+    _settings_become_variables()
+    _merge_reaches_every_object()
+    _accounts_and_user_ids()
+    print(f"ok  {'render':10} {time.monotonic() - began:4.0f} s", flush=True)
+
+
+def _released_values_keep_their_meaning(folder: Path) -> None:
+    released = checkout.released_chart(folder)
+    # This is what `helm upgrade --reuse-values` renders: today's templates with the old defaults.
+    reused = shutil.copytree(CHART, folder / "reused-chart")
+    shutil.copy(released / "values.yaml", reused)
+    for values in ({}, RELEASED_VALUES):
+        old, new = _render(values, released), _render(values)
+        expect_equal(_render(values, reused), new, "objects with --reuse-values")
+        for name in old.keys() - {"StatefulSet/shop"}:
+            expect_equal(new[name]["spec"], old[name]["spec"], name)
+            expect_equal(new[name]["metadata"].get("annotations"), old[name]["metadata"].get("annotations"), name)
+        expect_equal({name for name in new.keys() - old.keys() if name.startswith("Service/")}, {"Service/shop-client"}, "new services")
+        old_spec, new_spec = (objects["StatefulSet/shop"]["spec"] for objects in (old, new))
+        old_spec["volumeClaimTemplates"][0] |= {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
+        expect_equal(new_spec | {"template": None}, old_spec | {"template": None}, "the StatefulSet's immutable fields")
+        for field in _pod(old).keys() - {"containers", "topologySpreadConstraints"}:
+            expect_equal(_pod(new)[field], _pod(old)[field], field)
+        for field in ("resources", "envFrom", "args"):
+            expect_equal(_pod(new)["containers"][0].get(field), _pod(old)["containers"][0].get(field), field)
+
+
+def _old_images_get_no_new_commands() -> None:
+    for tag, is_old in {"0.4.0": True, "v0.3.1-arm64": True, "0.5.0-rc1": False, "0.40.0": False, "latest": False}.items():
+        objects = _render({"tag": tag})
+        hook = _pod(objects)["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
+        expect_equal(hook[2:], ["may-stop" if is_old else "prepare-stop", "--server=unix:/var/lib/highwater/admin.sock", "--timeout=300s"], tag)
+        expect_equal("Job/shop-check" in objects, not is_old, f"a check with {tag}")
+
+
+def _no_selector_takes_a_job_for_a_node() -> None:
+    objects = _render(ALL_OBJECTS | {"spread": "strict"})
+    selectors = [json.loads(text) for text in re.findall(r'"(?:selector|matchLabels)": (\{[^{}]*\})', json.dumps(objects))]
+    expect(len(selectors) >= 10, f"only {len(selectors)} selectors")
+    for job in ("Job/shop-check", "Job/shop-apply"):
+        labels = objects[job]["spec"]["template"]["metadata"]["labels"]
+        expect(not any(selector.items() <= labels.items() for selector in selectors), f"a selector matches {job}")
+    expect_equal({item["metadata"]["namespace"] for item in objects.values()}, {"sales"}, "namespaces")
+
+
+def _settings_become_variables() -> None:
+    settings = {"limits.connections": 1_000_000, "log": {"level": "debug"}, "http.hosts": ["a", "b"], "http.api": False, "node.rack": ""}
+    variables = _pod(_render({"settings": settings}))["containers"][0]["env"][2:]
+    expect_equal([(variable["name"], variable.get("value")) for variable in variables],
+                 [("HIGHWATER_HTTP_API", "false"), ("HIGHWATER_HTTP_HOSTS", "a,b"), ("HIGHWATER_LIMITS_CONNECTIONS", "1000000"),
+                  ("HIGHWATER_LOG", "debug"), ("HIGHWATER_NODE_RACK", "")], "variables")
+
+
+def _merge_reaches_every_object() -> None:
+    keys = json.loads((CHART / "values.schema.json").read_text())["properties"]["merge"]["propertyNames"]["enum"]
+    objects = _render(ALL_OBJECTS | {"merge": {key: {"metadata": {"labels": {"key": key}}} for key in keys}})
+    expect_equal({item["metadata"]["labels"].get("key") for item in objects.values()}, set(keys), "merged labels")
+
+    variable = {"name": "AWS_REGION", "value": "eu-west-1"}
+    change = {"containers": [{"name": "highwater", "env": [variable], "livenessProbe": None, "args": ["serve"]}]}
+    expected = _pod(_render({}))
+    container = expected["containers"][0]
+    container |= {"env": [*container["env"], variable], "args": ["serve"]}
+    del container["livenessProbe"]
+    expect_equal(_pod(_render({"merge": {"statefulSet": {"spec": {"template": {"spec": change}}}}})), expected, "the merged pod")
+
+
+def _accounts_and_user_ids() -> None:
+    expect_equal(_pod(_render({}))["serviceAccountName"], "shop", "the default account")
+    objects = _render(ALL_OBJECTS | {"omitUserIds": True, "serviceAccount": {"name": "backups"}})
+    expect("65532" not in json.dumps(objects), "omitUserIds leaves an id")
+    expect_equal((_pod(objects)["serviceAccountName"], "ServiceAccount/shop" in objects), ("backups", False), "an existing account")
+
+
+def _render(values: Object, chart: Path = CHART) -> dict[str, Object]:
+    """Returns the objects by KIND/NAME."""
+    text = output("helm", "template", "shop", chart, "--namespace", "sales", "--values", "-", stdin=json.dumps(values))
+    # Python has no parser for YAML. This prints one JSON object after another.
+    printed = output("kubectl", "patch", "--local", "--filename", "-", "--type", "merge", "--patch", "{}", "--output", "json", stdin=text)
+    return {f"{item['kind']}/{item['metadata']['name']}": item for item in json.loads("[" + printed.replace("}\n{", "},{") + "]")}
+
+
+def _pod(objects: dict[str, Object]) -> Object:
+    return dict(objects["StatefulSet/shop"]["spec"]["template"]["spec"])
