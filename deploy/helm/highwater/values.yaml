@@ -100,7 +100,8 @@ podAnnotations: {}
 
 # Changes to the chart's objects, for all that has no value of its own. Maps are merged, and so are lists of objects
 # with names. Other lists are replaced, and null removes a field. The keys are statefulSet, service, clientService,
-# externalService, sharedService, podDisruptionBudget, serviceAccount, podMonitor, checkJob, applyJob and applyConfigMap.
+# externalService, sharedService, podDisruptionBudget, serviceAccount, podMonitor, checkJob, applyJob and
+# applyConfigMap.
 #   statefulSet:
 #     spec:
 #       template:

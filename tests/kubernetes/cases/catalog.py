@@ -67,9 +67,12 @@ def play(names: list[str], folder: Path, binary: Path, released_binary: Path) ->
         except Failure as failure:
             print(f"FAILED {name}: {failure}\nThe logs are in {_keep_logs(cluster)}")
             return 1
-        print(f"ok  {name:10} {time.monotonic() - case_began:4.0f} s  {release.producer.acknowledged - before:5} records, "
-              f"longest pause {release.producer.longest_pause_seconds:.1f} s", flush=True)
-    print(f"passed in {time.monotonic() - began:.0f} s: {release.producer.acknowledged} records, none lost or duplicated")
+        records, pause = release.producer.acknowledged - before, release.producer.longest_pause_seconds
+        written = f"  {records:5} records, longest pause {pause:.1f} s" if records else ""
+        print(f"ok  {name:10} {time.monotonic() - case_began:4.0f} s{written}", flush=True)
+    print(
+        f"passed in {time.monotonic() - began:.0f} s: {release.producer.acknowledged} records, none lost or duplicated"
+    )
     return 0
 
 
@@ -82,7 +85,9 @@ def _copy(binary: Path, folder: Path) -> Path:
 
 def _keep_logs(cluster: Cluster) -> str:
     with (cluster.logs / "objects.txt").open("w") as file:
-        subprocess.run(["kubectl", "get", "pods,pvc,services,jobs,events", "--output", "wide"], stdout=file, stderr=file)
+        subprocess.run(
+            ["kubectl", "get", "pods,pvc,services,jobs,events", "--output", "wide"], stdout=file, stderr=file
+        )
     (cluster.logs / "hooks.txt").write_text("".join(f"{hook}\n" for hook in cluster.machines.hooks))
     kept = tempfile.mkdtemp(prefix="highwater-kubernetes-logs-")
     shutil.copytree(cluster.logs, kept, dirs_exist_ok=True)

@@ -21,7 +21,10 @@ def renewal_restarts_no_node(release: Release) -> None:
 
 
 def _served() -> list[bytes]:
-    return [ssl.PEM_cert_to_DER_cert(ssl.get_server_certificate((f"highwater-{number}.highwater", 7402))) for number in (1, 2, 3)]
+    return [
+        ssl.PEM_cert_to_DER_cert(ssl.get_server_certificate((f"highwater-{number}.highwater", 7402)))
+        for number in (1, 2, 3)
+    ]
 
 
 def _written() -> list[bytes]:

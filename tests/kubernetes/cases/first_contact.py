@@ -1,6 +1,6 @@
 """A program that greets HOST as a RabbitMQ client and as a Kafka client, and prints the brokers that it can reach.
 
-  first_contact.py PROFILE HOST
+first_contact.py PROFILE HOST
 """
 
 from __future__ import annotations

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import base64
 import time
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from runner import readme
-from runner.checks import expect, expect_equal, output, until
+from runner.checks import expect, expect_equal, meanwhile, output, until
 from runner.producer import TOPIC
 from runner.release import Release
 from stand_in.cluster import ZONES
@@ -24,9 +23,14 @@ def founder_that_starts_last_leaves_no_topic_with_one_replica(release: Release) 
     usual_cache_seconds, cluster.name_server.cache_seconds = cluster.name_server.cache_seconds, 30
     cluster.machines.broken.add("highwater-1")
     readme.edit_values(SHORT_PAUSES)
-    installed = ThreadPoolExecutor().submit(readme.follow, "Install")
-    until("the others look for node 1 in vain",
-          lambda: installed.done() or cluster.name_server.has_cached_as_missing("highwater-1.highwater.default.svc.cluster.local"))
+    installed = meanwhile(lambda: readme.follow("Install"))
+    until(
+        "the others look for node 1 in vain",
+        lambda: (
+            installed.done()
+            or cluster.name_server.has_cached_as_missing("highwater-1.highwater.default.svc.cluster.local")
+        ),
+    )
     expect_equal(cluster.services.pods_behind("highwater-client"), set(), "pods behind the clients' service")
     cluster.machines.broken.clear()
     cluster.name_server.cache_seconds = usual_cache_seconds

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 from pathlib import Path
 
 from cases import install
@@ -20,8 +21,16 @@ def release_on_one_machine_survives_the_upgrade(release: Release) -> None:
     release.producer.create_topic()
     with release.producer.running():
         before = release.processes()
-        output("helm", "upgrade", "highwater", "deploy/helm/highwater", "--reuse-values", "--wait",
-               "--set", "merge.statefulSet.spec.minReadySeconds=2")
+        output(
+            "helm",
+            "upgrade",
+            "highwater",
+            "deploy/helm/highwater",
+            "--reuse-values",
+            "--wait",
+            "--set",
+            "merge.statefulSet.spec.minReadySeconds=2",
+        )
         release.wait_until_healthy()
         expect(not set(before.values()) & set(release.processes().values()), "a node has not restarted")
 
@@ -30,13 +39,19 @@ def release_on_one_machine_survives_the_upgrade(release: Release) -> None:
         readme.follow("Releases of chart 0.4.0")
         output("kubectl", "delete", "pod", "highwater-3")
         release.wait_until_healthy()
-        expect_equal({(pod["spec"]["nodeName"], pod["spec"]["serviceAccountName"]) for pod in release.pods().values()},
-                     {("machine-1", "default")}, "machines and accounts")
+        expect_equal(
+            {(pod["spec"]["nodeName"], pod["spec"]["serviceAccountName"]) for pod in release.pods().values()},
+            {("machine-1", "default")},
+            "machines and accounts",
+        )
         for pod in release.pods().values():
-            until("the certificate has the name of the clients' service", lambda: "does match" in readme.shell(
-                f"openssl s_client -connect {pod['status']['podIP']}:7402 < /dev/null | openssl x509 -noout -checkhost "
-                "highwater-client.default.svc || true"))
+            until("the node has the name of the clients' service", lambda: _has_client_name(pod["status"]["podIP"]))
     release.producer.verify()
+
+
+def _has_client_name(address: str) -> bool:
+    certificate = ssl.get_server_certificate((address, 7402))
+    return "DNS:highwater-client.default.svc" in output("openssl", "x509", "-noout", "-text", stdin=certificate)
 
 
 def _install_as_released(release: Release) -> None:

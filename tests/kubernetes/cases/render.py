@@ -15,15 +15,25 @@ from stand_in.api import Object
 
 # Every value of chart 0.4.0.
 RELEASED_VALUES: Object = {
-    "image": "registry.example.com/highwater", "tag": "0.4.0", "imagePullSecrets": ["login"], "nodes": 5, "secret": "files",
-    "envSecret": "bucket", "storage": {"size": "1Ti", "className": "fast"}, "stopWaitSeconds": 60,
+    "image": "registry.example.com/highwater",
+    "tag": "0.4.0",
+    "imagePullSecrets": ["login"],
+    "nodes": 5,
+    "secret": "files",
+    "envSecret": "bucket",
+    "storage": {"size": "1Ti", "className": "fast"},
+    "stopWaitSeconds": 60,
     "external": {"enabled": True, "type": "NodePort", "annotations": {"name": "node-NODE", "internal": True}},
-    "resources": {"limits": {"memory": "2Gi"}}, "podAnnotations": {"prometheus.io/port": 7402},
-    "nodeSelector": {"disk": "ssd"}, "tolerations": [{"key": "storage", "operator": "Exists"}],
+    "resources": {"limits": {"memory": "2Gi"}},
+    "podAnnotations": {"prometheus.io/port": 7402},
+    "nodeSelector": {"disk": "ssd"},
+    "tolerations": [{"key": "storage", "operator": "Exists"}],
 }
 ALL_OBJECTS: Object = {
-    "external": {"enabled": True, "shared": {"enabled": True}}, "podMonitor": {"enabled": True},
-    "apply": {"files": {"shop.toml": "topics.orders = {}\n"}, "secret": "passwords"}, "settings": {"http.api": True},
+    "external": {"enabled": True, "shared": {"enabled": True}},
+    "podMonitor": {"enabled": True},
+    "apply": {"files": {"shop.toml": "topics.orders = {}\n"}, "secret": "passwords"},
+    "settings": {"http.api": True},
 }
 REFUSED: list[tuple[Object, str]] = [
     ({"node": 4}, "node"),
@@ -69,7 +79,11 @@ def _released_values_keep_their_meaning(folder: Path) -> None:
         for name in old.keys() - {"StatefulSet/shop"}:
             expect_equal(new[name]["spec"], old[name]["spec"], name)
             expect_equal(new[name]["metadata"].get("annotations"), old[name]["metadata"].get("annotations"), name)
-        expect_equal({name for name in new.keys() - old.keys() if name.startswith("Service/")}, {"Service/shop-client"}, "new services")
+        expect_equal(
+            {name for name in new.keys() - old.keys() if name.startswith("Service/")},
+            {"Service/shop-client"},
+            "new services",
+        )
         old_spec, new_spec = (objects["StatefulSet/shop"]["spec"] for objects in (old, new))
         old_spec["volumeClaimTemplates"][0] |= {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
         expect_equal(new_spec | {"template": None}, old_spec | {"template": None}, "the StatefulSet's immutable fields")
@@ -80,16 +94,28 @@ def _released_values_keep_their_meaning(folder: Path) -> None:
 
 
 def _old_images_get_no_new_commands() -> None:
-    for tag, is_old in {"0.4.0": True, "v0.3.1-arm64": True, "0.5.0-rc1": False, "0.40.0": False, "latest": False}.items():
+    for tag, is_old in {
+        "0.4.0": True,
+        "v0.3.1-arm64": True,
+        "0.5.0-rc1": False,
+        "0.40.0": False,
+        "latest": False,
+    }.items():
         objects = _render({"tag": tag})
         hook = _pod(objects)["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
-        expect_equal(hook[2:], ["may-stop" if is_old else "prepare-stop", "--server=unix:/var/lib/highwater/admin.sock", "--timeout=300s"], tag)
+        expect_equal(
+            hook[2:],
+            ["may-stop" if is_old else "prepare-stop", "--server=unix:/var/lib/highwater/admin.sock", "--timeout=300s"],
+            tag,
+        )
         expect_equal("Job/shop-check" in objects, not is_old, f"a check with {tag}")
 
 
 def _no_selector_takes_a_job_for_a_node() -> None:
     objects = _render(ALL_OBJECTS | {"spread": "strict"})
-    selectors = [json.loads(text) for text in re.findall(r'"(?:selector|matchLabels)": (\{[^{}]*\})', json.dumps(objects))]
+    selectors = [
+        json.loads(text) for text in re.findall(r'"(?:selector|matchLabels)": (\{[^{}]*\})', json.dumps(objects))
+    ]
     expect(len(selectors) >= 10, f"only {len(selectors)} selectors")
     for job in ("Job/shop-check", "Job/shop-apply"):
         labels = objects[job]["spec"]["template"]["metadata"]["labels"]
@@ -98,11 +124,25 @@ def _no_selector_takes_a_job_for_a_node() -> None:
 
 
 def _settings_become_variables() -> None:
-    settings = {"limits.connections": 1_000_000, "log": {"level": "debug"}, "http.hosts": ["a", "b"], "http.api": False, "node.rack": ""}
+    settings = {
+        "limits.connections": 1_000_000,
+        "log": {"level": "debug"},
+        "http.hosts": ["a", "b"],
+        "http.api": False,
+        "node.rack": "",
+    }
     variables = _pod(_render({"settings": settings}))["containers"][0]["env"][2:]
-    expect_equal([(variable["name"], variable.get("value")) for variable in variables],
-                 [("HIGHWATER_HTTP_API", "false"), ("HIGHWATER_HTTP_HOSTS", "a,b"), ("HIGHWATER_LIMITS_CONNECTIONS", "1000000"),
-                  ("HIGHWATER_LOG", "debug"), ("HIGHWATER_NODE_RACK", "")], "variables")
+    expect_equal(
+        [(variable["name"], variable.get("value")) for variable in variables],
+        [
+            ("HIGHWATER_HTTP_API", "false"),
+            ("HIGHWATER_HTTP_HOSTS", "a,b"),
+            ("HIGHWATER_LIMITS_CONNECTIONS", "1000000"),
+            ("HIGHWATER_LOG", "debug"),
+            ("HIGHWATER_NODE_RACK", ""),
+        ],
+        "variables",
+    )
 
 
 def _merge_reaches_every_object() -> None:
@@ -116,22 +156,44 @@ def _merge_reaches_every_object() -> None:
     container = expected["containers"][0]
     container |= {"env": [*container["env"], variable], "args": ["serve"]}
     del container["livenessProbe"]
-    expect_equal(_pod(_render({"merge": {"statefulSet": {"spec": {"template": {"spec": change}}}}})), expected, "the merged pod")
+    expect_equal(
+        _pod(_render({"merge": {"statefulSet": {"spec": {"template": {"spec": change}}}}})), expected, "the merged pod"
+    )
 
 
 def _accounts_and_user_ids() -> None:
     expect_equal(_pod(_render({}))["serviceAccountName"], "shop", "the default account")
     objects = _render(ALL_OBJECTS | {"omitUserIds": True, "serviceAccount": {"name": "backups"}})
     expect("65532" not in json.dumps(objects), "omitUserIds leaves an id")
-    expect_equal((_pod(objects)["serviceAccountName"], "ServiceAccount/shop" in objects), ("backups", False), "an existing account")
+    expect_equal(
+        (_pod(objects)["serviceAccountName"], "ServiceAccount/shop" in objects),
+        ("backups", False),
+        "an existing account",
+    )
 
 
 def _render(values: Object, chart: Path = CHART) -> dict[str, Object]:
     """Returns the objects by KIND/NAME."""
     text = output("helm", "template", "shop", chart, "--namespace", "sales", "--values", "-", stdin=json.dumps(values))
     # Python has no parser for YAML. This prints one JSON object after another.
-    printed = output("kubectl", "patch", "--local", "--filename", "-", "--type", "merge", "--patch", "{}", "--output", "json", stdin=text)
-    return {f"{item['kind']}/{item['metadata']['name']}": item for item in json.loads("[" + printed.replace("}\n{", "},{") + "]")}
+    printed = output(
+        "kubectl",
+        "patch",
+        "--local",
+        "--filename",
+        "-",
+        "--type",
+        "merge",
+        "--patch",
+        "{}",
+        "--output",
+        "json",
+        stdin=text,
+    )
+    return {
+        f"{item['kind']}/{item['metadata']['name']}": item
+        for item in json.loads("[" + printed.replace("}\n{", "},{") + "]")
+    }
 
 
 def _pod(objects: dict[str, Object]) -> Object:

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-from concurrent.futures import ThreadPoolExecutor
 
 from runner import readme
-from runner.checks import expect, expect_equal, output, until
+from runner.checks import expect, expect_equal, meanwhile, output, until
 from runner.release import Release
 
 
@@ -21,7 +20,7 @@ def nodes_restart_one_at_a_time(release: Release) -> None:
     # No waiting gives this topic a majority without one of its nodes.
     release.highwater("topic", "create", "pair", "--partitions", "3", "--replication-factor", "2")
     release.wait_until_healthy()
-    upgraded = ThreadPoolExecutor().submit(readme.follow, "Upgrade")
+    upgraded = meanwhile(lambda: readme.follow("Upgrade"))
 
     def is_done() -> bool:
         expect(len(release.ready()) >= 2, "two nodes are down at once")
@@ -31,7 +30,11 @@ def nodes_restart_one_at_a_time(release: Release) -> None:
     upgraded.result()
     release.wait_until_healthy()
     expect(not set(before.values()) & set(release.processes().values()), "a node has not restarted")
-    expect_equal([(hook.pod, hook.exit_code) for hook in hooks], [(f"highwater-{number}", 0) for number in (3, 2, 1)], "stop hooks")
+    expect_equal(
+        [(hook.pod, hook.exit_code) for hook in hooks],
+        [(f"highwater-{number}", 0) for number in (3, 2, 1)],
+        "stop hooks",
+    )
     print(f"    the longest stop hook took {max(hook.seconds for hook in hooks):.0f} s")
     release.highwater("topic", "delete", "pair", "--yes")  # It would not survive the case `lost-claim`.
     release.highwater("topic", "create", "defaults")
@@ -42,7 +45,10 @@ def nodes_restart_one_at_a_time(release: Release) -> None:
 def upgrade_with_a_pod_down_is_refused(release: Release) -> None:
     cluster = release.cluster
     cluster.machines.broken.add("highwater-1")
-    until("the clients' service drops pod 1", lambda: cluster.services.pods_behind("highwater-client") == {"highwater-2", "highwater-3"})
+    until(
+        "the clients' service drops pod 1",
+        lambda: cluster.services.pods_behind("highwater-client") == {"highwater-2", "highwater-3"},
+    )
     expect_refusal(release, "--set podAnnotations.changed=yes", "node 1")
     expect_equal(release.get("pdb", "highwater")["status"]["expectedPods"], 3, "pods in the budget, beside the Job's")
     readme.follow("Upgrade while a node is down")

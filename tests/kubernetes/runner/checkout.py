@@ -17,6 +17,16 @@ RELEASED_BINARY = TARGET / "released" / RELEASED_COMMIT / "highwater"
 def released_chart(folder: Path) -> Path:
     """Unpacks the released chart from the Git history."""
     archive = folder / "released-chart.tar"
-    output("git", "-C", ROOT, "archive", "--output", archive, "--prefix", "released-chart/", f"{RELEASED_COMMIT}:deploy/helm/highwater")
+    output(
+        "git",
+        "-C",
+        ROOT,
+        "archive",
+        "--output",
+        archive,
+        "--prefix",
+        "released-chart/",
+        f"{RELEASED_COMMIT}:deploy/helm/highwater",
+    )
     output("tar", "--extract", "--file", archive, "--directory", folder)
     return folder / "released-chart"

@@ -7,6 +7,7 @@ import threading
 import time
 import traceback
 from collections.abc import Callable
+from concurrent.futures import Future
 from pathlib import Path
 from typing import TypeVar
 
@@ -54,6 +55,20 @@ def in_background(work: Callable[[], object]) -> None:
     threading.Thread(target=guarded, daemon=True).start()
 
 
+def meanwhile(work: Callable[[], T]) -> Future[T]:
+    """Like an executor, but a run that fails does not wait for the work."""
+    future: Future[T] = Future()
+
+    def complete() -> None:
+        try:
+            future.set_result(work())
+        except Failure as failure:
+            future.set_exception(failure)
+
+    in_background(complete)
+    return future
+
+
 def expect_no_crash() -> None:
     expect(not _crashes, "in the background: " + "".join(_crashes[:1]))
 
@@ -64,7 +79,9 @@ def _run(command: tuple[str | Path, ...], stdin: str, succeeds: bool) -> subproc
         done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=COMMAND_SECONDS_MAX)
     except subprocess.TimeoutExpired:
         raise Failure(f"still runs after {COMMAND_SECONDS_MAX} s: {shown}") from None
-    expect((done.returncode == 0) == succeeds, f"exit code {done.returncode}: {shown}\n{done.stdout[-3000:]}{done.stderr}")
+    expect(
+        (done.returncode == 0) == succeeds, f"exit code {done.returncode}: {shown}\n{done.stdout[-3000:]}{done.stderr}"
+    )
     return done
 
 

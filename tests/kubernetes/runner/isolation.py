@@ -1,4 +1,4 @@
-"""Runs the cases in private namespaces. When their first process ends, the kernel removes all processes, links and mounts."""
+"""Runs the cases in private namespaces. All processes, links and mounts end with the first process."""
 
 from __future__ import annotations
 
@@ -10,7 +10,17 @@ from pathlib import Path
 
 
 def run(command: list[str]) -> int:
-    unshare = ["unshare", "--net", "--mount", "--propagation", "private", "--pid", "--mount-proc", "--fork", "--kill-child"]
+    unshare = [
+        "unshare",
+        "--net",
+        "--mount",
+        "--propagation",
+        "private",
+        "--pid",
+        "--mount-proc",
+        "--fork",
+        "--kill-child",
+    ]
     # In a session of its own, so that Ctrl-C reaches only this process, which then cleans up.
     process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *unshare, *command], start_new_session=True)
     try:
@@ -18,9 +28,16 @@ def run(command: list[str]) -> int:
     finally:
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, signal.SIG_IGN)
-        # `unshare` then ends after the last process in the namespace, so none writes to the folder that is removed next.
-        signal_first_process(process, signal.SIGKILL)
-        process.wait()
+        # `unshare` ends after the last process inside, so none writes to the folder while it is removed.
+        while process.poll() is None:
+            signal_first_process(process, signal.SIGTERM)
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(1)
+
+
+def end_on_signal() -> None:
+    """For the first process inside, which ignores all signals that have no handler."""
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(1))
 
 
 def first_process(unshare: subprocess.Popen[bytes]) -> int | None:

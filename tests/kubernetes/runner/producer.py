@@ -33,14 +33,21 @@ class Producer:
         """Writes before, during and after the block. Every record must be acknowledged."""
         errors = Path("producer.log")
         with errors.open("w") as log:
-            process = subprocess.Popen([*self.command, "produce", TOPIC, "--print-acks"], bufsize=0,
-                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log)
+            process = subprocess.Popen(
+                [*self.command, "produce", TOPIC, "--print-acks"],
+                bufsize=0,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+            )
         stop = threading.Event()
         in_background(lambda: self._feed(process, stop))
         in_background(lambda: self._count(process))
         try:
             before = self.acknowledged
-            until("records flow", lambda: self.acknowledged >= before + RECORDS_PER_SECOND or process.poll() is not None)
+            until(
+                "records flow", lambda: self.acknowledged >= before + RECORDS_PER_SECOND or process.poll() is not None
+            )
             yield
             stop.set()
             until("the producer ends", lambda: process.poll() is not None, 150)

@@ -45,8 +45,10 @@ class Release:
 
     def processes(self) -> dict[str, tuple[str, int]]:
         """Returns something for each pod that changes when its node restarts."""
-        return {name: (pod["metadata"]["uid"], pod["status"]["containerStatuses"][0]["restartCount"])
-                for name, pod in self.pods().items()}
+        return {
+            name: (pod["metadata"]["uid"], pod["status"]["containerStatuses"][0]["restartCount"])
+            for name, pod in self.pods().items()
+        }
 
     def wait_until_healthy(self, nodes: int = 3) -> None:
         names = {f"highwater-{number}" for number in range(1, nodes + 1)}

@@ -54,8 +54,14 @@ class Mirror:
         return list(self.by_uid.values())
 
     def find(self, namespace: str, name: str) -> Object | None:
-        return next((item for item in self.all()
-                     if (item["metadata"]["namespace"], item["metadata"]["name"]) == (namespace, name)), None)
+        return next(
+            (
+                item
+                for item in self.all()
+                if (item["metadata"]["namespace"], item["metadata"]["name"]) == (namespace, name)
+            ),
+            None,
+        )
 
     def _watch(self, path: str) -> None:
         for line in request("GET", f"{path}?watch=true&resourceVersion=0&timeoutSeconds=86400"):

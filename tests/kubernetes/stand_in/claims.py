@@ -16,9 +16,15 @@ class Claims:
         self._folder = folder
         self._claims = Mirror("/api/v1/persistentvolumeclaims")
         folder.mkdir()
-        api.call("POST", "/apis/storage.k8s.io/v1/storageclasses", {
-            "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
-            "provisioner": DRIVER, "volumeBindingMode": "WaitForFirstConsumer"})
+        api.call(
+            "POST",
+            "/apis/storage.k8s.io/v1/storageclasses",
+            {
+                "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+                "provisioner": DRIVER,
+                "volumeBindingMode": "WaitForFirstConsumer",
+            },
+        )
 
     def folder_of(self, namespace: str, name: str) -> Path | None:
         claim = self._claims.find(namespace, name)
@@ -36,9 +42,21 @@ class Claims:
                 continue
             # Like a new file system, it belongs to root, so a node can write only if the pod has an fsGroup.
             (folder / "lost+found").mkdir(0o700, parents=True)
-            on_machine = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [machine]}]}
-            api.call("POST", "/api/v1/persistentvolumes", {"metadata": {"name": folder.name}, "spec": {
-                "capacity": claim["spec"]["resources"]["requests"], "accessModes": claim["spec"]["accessModes"],
-                "storageClassName": "local", "local": {"path": str(folder)},
-                "claimRef": {key: metadata[key] for key in ("namespace", "name", "uid")},
-                "nodeAffinity": {"required": {"nodeSelectorTerms": [on_machine]}}}})
+            on_machine = {
+                "matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [machine]}]
+            }
+            api.call(
+                "POST",
+                "/api/v1/persistentvolumes",
+                {
+                    "metadata": {"name": folder.name},
+                    "spec": {
+                        "capacity": claim["spec"]["resources"]["requests"],
+                        "accessModes": claim["spec"]["accessModes"],
+                        "storageClassName": "local",
+                        "local": {"path": str(folder)},
+                        "claimRef": {key: metadata[key] for key in ("namespace", "name", "uid")},
+                        "nodeAffinity": {"required": {"nodeSelectorTerms": [on_machine]}},
+                    },
+                },
+            )

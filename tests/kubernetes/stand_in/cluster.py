@@ -15,7 +15,13 @@ from stand_in.services import Services
 from stand_in.volumes import Volumes
 
 # Three machines share a zone, so three pods rarely land in three zones by chance.
-ZONES = {"machine-1": "zone-a", "machine-2": "zone-a", "machine-3": "zone-a", "machine-4": "zone-b", "machine-5": "zone-c"}
+ZONES = {
+    "machine-1": "zone-a",
+    "machine-2": "zone-a",
+    "machine-3": "zone-a",
+    "machine-4": "zone-b",
+    "machine-5": "zone-c",
+}
 
 
 class Cluster:
@@ -42,7 +48,9 @@ class Cluster:
         for name in ZONES:
             # Kubernetes adds the taint in a controller that also evicts pods from machines without a kubelet.
             taints = [] if name in usable else [{"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}]
-            api.call("PATCH", f"/api/v1/nodes/{name}", {"spec": {"unschedulable": name not in usable, "taints": taints}})
+            api.call(
+                "PATCH", f"/api/v1/nodes/{name}", {"spec": {"unschedulable": name not in usable, "taints": taints}}
+            )
 
     def _reconcile(self) -> None:
         while True:
@@ -63,9 +71,18 @@ class Cluster:
 def _add_machine(name: str, labels: dict[str, str], taints: list[Object]) -> None:
     # Room for three nodes with the default requests and a Job, but not for three that request their whole limit.
     room = {"cpu": "2", "memory": "8Gi", "pods": "110"}
-    api.call("POST", "/api/v1/nodes", {
-        "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, **labels}},
-        "spec": {"taints": taints},
-        "status": {"capacity": room, "allocatable": room, "conditions": [{"type": "Ready", "status": "True"}],
-                   "addresses": [{"type": "InternalIP", "address": network.BRIDGE}],
-                   "daemonEndpoints": {"kubeletEndpoint": {"Port": streams.PORT}}}})
+    api.call(
+        "POST",
+        "/api/v1/nodes",
+        {
+            "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, **labels}},
+            "spec": {"taints": taints},
+            "status": {
+                "capacity": room,
+                "allocatable": room,
+                "conditions": [{"type": "Ready", "status": "True"}],
+                "addresses": [{"type": "InternalIP", "address": network.BRIDGE}],
+                "daemonEndpoints": {"kubeletEndpoint": {"Port": streams.PORT}},
+            },
+        },
+    )

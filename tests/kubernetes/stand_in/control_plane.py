@@ -15,8 +15,17 @@ STATE = Path("/run/control-plane")
 # Used by the API server, and by the server for `kubectl exec`.
 KEY = STATE / "key.pem"
 CERTIFICATE = STATE / "certificate.pem"
-CONTROLLERS = ["statefulset", "job", "endpointslice", "garbagecollector", "serviceaccount", "disruption",
-               "persistentvolume-binder", "pvc-protection", "pv-protection"]
+CONTROLLERS = [
+    "statefulset",
+    "job",
+    "endpointslice",
+    "garbagecollector",
+    "serviceaccount",
+    "disruption",
+    "persistentvolume-binder",
+    "pvc-protection",
+    "pv-protection",
+]
 
 
 def start(logs: Path) -> None:
@@ -25,18 +34,31 @@ def start(logs: Path) -> None:
             return subprocess.Popen(command, stdout=log, stderr=log)
 
     kubeconfig = _write_credentials()
-    spawn("etcd", f"--data-dir={STATE}/etcd", "--listen-client-urls=http://127.0.0.1:2379",
-          "--advertise-client-urls=http://127.0.0.1:2379")
+    spawn(
+        "etcd",
+        f"--data-dir={STATE}/etcd",
+        "--listen-client-urls=http://127.0.0.1:2379",
+        "--advertise-client-urls=http://127.0.0.1:2379",
+    )
     server = spawn(
-        "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", f"--secure-port={api.PORT}",
-        f"--advertise-address={network.BRIDGE}", f"--service-cluster-ip-range={network.SERVICES}",
-        f"--tls-cert-file={CERTIFICATE}", f"--tls-private-key-file={KEY}", f"--token-auth-file={STATE}/tokens",
-        f"--service-account-key-file={KEY}", f"--service-account-signing-key-file={KEY}", "--service-account-issuer=test",
+        "kube-apiserver",
+        "--etcd-servers=http://127.0.0.1:2379",
+        f"--secure-port={api.PORT}",
+        f"--advertise-address={network.BRIDGE}",
+        f"--service-cluster-ip-range={network.SERVICES}",
+        f"--tls-cert-file={CERTIFICATE}",
+        f"--tls-private-key-file={KEY}",
+        f"--token-auth-file={STATE}/tokens",
+        f"--service-account-key-file={KEY}",
+        f"--service-account-signing-key-file={KEY}",
+        "--service-account-issuer=test",
         "--kubelet-preferred-address-types=InternalIP",
         # This would taint each new machine until a kubelet reports.
         "--disable-admission-plugins=TaintNodesByCondition",
-        # The first copies a machine's zone to its pods, and is on by default from 1.35. The second spares streams.py SPDY.
-        "--feature-gates=PodTopologyLabelsAdmission=true,TranslateStreamCloseWebsocketRequests=false")
+        # The first copies a machine's zone to its pods, and is on by default from 1.35.
+        # Without the second, `kubectl exec` reaches streams.py as a WebSocket, which is simpler than SPDY.
+        "--feature-gates=PodTopologyLabelsAdmission=true,TranslateStreamCloseWebsocketRequests=false",
+    )
     until("the API server is ready", lambda: server.poll() is not None or _is_ready())
     expect(server.poll() is None, "the API server has ended: " + (logs / "kube-apiserver.log").read_text()[-2000:])
     alone = [f"--kubeconfig={kubeconfig}", "--leader-elect=false", "--secure-port=0"]
@@ -46,18 +68,38 @@ def start(logs: Path) -> None:
 
 def _write_credentials() -> Path:
     STATE.mkdir()
-    output("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=test",
-           "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", KEY, "-out", CERTIFICATE)
+    output(
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "rsa:2048",
+        "-nodes",
+        "-subj",
+        "/CN=test",
+        "-addext",
+        "subjectAltName=IP:127.0.0.1",
+        "-keyout",
+        KEY,
+        "-out",
+        CERTIFICATE,
+    )
     (STATE / "tokens").write_text(f"{api.TOKEN},admin,admin,system:masters\n")
     cluster = {"server": f"https://127.0.0.1:{api.PORT}", "certificate-authority": str(CERTIFICATE)}
     kubeconfig = Path(os.environ["KUBECONFIG"])
     kubeconfig.touch(0o600)
-    kubeconfig.write_text(json.dumps({
-        "apiVersion": "v1", "kind": "Config", "current-context": "test",
-        "clusters": [{"name": "test", "cluster": cluster}],
-        "users": [{"name": "test", "user": {"token": api.TOKEN}}],
-        "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
-    }))
+    kubeconfig.write_text(
+        json.dumps(
+            {
+                "apiVersion": "v1",
+                "kind": "Config",
+                "current-context": "test",
+                "clusters": [{"name": "test", "cluster": cluster}],
+                "users": [{"name": "test", "user": {"token": api.TOKEN}}],
+                "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+            }
+        )
+    )
     return kubeconfig
 
 

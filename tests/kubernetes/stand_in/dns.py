@@ -37,7 +37,9 @@ class NameServer:
             addresses = self._resolve(".".join(labels), is_outside=client[0] == network.OUTSIDE)
             answers = addresses if struct.unpack_from("!H", query, end + 1)[0] == TYPE_A else []
             header = struct.pack("!HHHHH", 0x8580 | (0 if addresses else NO_SUCH_NAME), 1, len(answers), 0, 0)
-            records = [struct.pack("!HHHIH", 0xC00C, TYPE_A, 1, 0, 4) + socket.inet_aton(address) for address in answers]
+            records = [
+                struct.pack("!HHHIH", 0xC00C, TYPE_A, 1, 0, 4) + socket.inet_aton(address) for address in answers
+            ]
             self._socket.sendto(query[:2] + header + query[12 : end + 5] + b"".join(records), client)
 
     def _resolve(self, name: str, is_outside: bool) -> list[str]:

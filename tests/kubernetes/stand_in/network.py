@@ -29,16 +29,31 @@ def create() -> None:
         resolver.touch()
     Path("/run/test-resolv.conf").write_text(resolv_conf("default"))
     output("mount", "--bind", "/run/test-resolv.conf", resolver)
-    _ip(None, "link set lo up", "link add pods type bridge", "link set pods address 02:00:00:00:00:01",
-        f"address add {BRIDGE}/16 dev pods", "link set pods up",
-        f"route add local {SERVICES} dev lo", f"route add local {LOAD_BALANCERS} dev lo",
-        "netns add outside", "link add outside type veth peer name eth0 netns outside",
-        "address add 198.51.100.1/24 dev outside", "link set outside up")
-    _ip("outside", f"address add {OUTSIDE}/24 dev eth0", "link set eth0 up", f"route add {LOAD_BALANCERS} via 198.51.100.1")
+    _ip(
+        None,
+        "link set lo up",
+        "link add pods type bridge",
+        "link set pods address 02:00:00:00:00:01",
+        f"address add {BRIDGE}/16 dev pods",
+        "link set pods up",
+        f"route add local {SERVICES} dev lo",
+        f"route add local {LOAD_BALANCERS} dev lo",
+        "netns add outside",
+        "link add outside type veth peer name eth0 netns outside",
+        "address add 198.51.100.1/24 dev outside",
+        "link set outside up",
+    )
+    _ip(
+        "outside",
+        f"address add {OUTSIDE}/24 dev eth0",
+        "link set eth0 up",
+        f"route add {LOAD_BALANCERS} via 198.51.100.1",
+    )
 
 
 def resolv_conf(namespace: str) -> str:
-    return f"nameserver {NAME_SERVER}\nsearch {namespace}.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n"
+    search = f"{namespace}.svc.cluster.local svc.cluster.local cluster.local"
+    return f"nameserver {NAME_SERVER}\nsearch {search}\noptions ndots:5\n"
 
 
 class PodNetwork:
@@ -49,10 +64,19 @@ class PodNetwork:
         self.name = f"pod{number}"
         self.address = str(ipaddress.ip_address(BRIDGE) + number)
         self.path = f"/run/netns/{self.name}"
-        _ip(None, f"netns add {self.name}", f"link add {self.name} type veth peer name eth0 netns {self.name}",
-            f"link set {self.name} master pods up")
-        _ip(self.name, "link set lo up", f"address add {self.address}/16 dev eth0", "link set eth0 up",
-            f"route add default via {BRIDGE}")
+        _ip(
+            None,
+            f"netns add {self.name}",
+            f"link add {self.name} type veth peer name eth0 netns {self.name}",
+            f"link set {self.name} master pods up",
+        )
+        _ip(
+            self.name,
+            "link set lo up",
+            f"address add {self.address}/16 dev eth0",
+            "link set eth0 up",
+            f"route add default via {BRIDGE}",
+        )
 
     def remove(self) -> None:
         _ip(None, f"link delete {self.name}", f"netns delete {self.name}")

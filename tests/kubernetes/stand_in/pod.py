@@ -65,9 +65,17 @@ class Slot:
 
     def status(self) -> Object:
         code = self.exit_code()
-        state = {"terminated": {"exitCode": code}} if code is not None else {"running" if self.container else "waiting": {}}
-        return {"name": self.spec["name"], "image": self.spec["image"], "imageID": "", "state": state,
-                "ready": self.is_ready and code is None, "restartCount": self.restarts}
+        state = (
+            {"terminated": {"exitCode": code}} if code is not None else {"running" if self.container else "waiting": {}}
+        )
+        return {
+            "name": self.spec["name"],
+            "image": self.spec["image"],
+            "imageID": "",
+            "state": state,
+            "ready": self.is_ready and code is None,
+            "restartCount": self.restarts,
+        }
 
 
 class Pod:
@@ -77,8 +85,13 @@ class Pod:
         self._folder = machines.folder / self._uid
         self._network: PodNetwork | None = None
         self._reported: Object = {}
-        self._init, self._main = ([Slot(spec, machines.logs / f"{self._name}.{self._uid[:8]}.{spec['name']}.log")
-                                   for spec in pod["spec"].get(kind, [])] for kind in ("initContainers", "containers"))
+        self._init, self._main = (
+            [
+                Slot(spec, machines.logs / f"{self._name}.{self._uid[:8]}.{spec['name']}.log")
+                for spec in pod["spec"].get(kind, [])
+            ]
+            for kind in ("initContainers", "containers")
+        )
         self.slots = {slot.spec["name"]: slot for slot in self._init + self._main}
 
     def run(self) -> None:
@@ -96,7 +109,9 @@ class Pod:
         self._report("Succeeded" if all(slot.exit_code() == 0 for slot in self._main) else "Failed")
         if self._network:
             self._network.remove()
-        api.call("DELETE", api.path_of("pods", self._pod), {"gracePeriodSeconds": 0, "preconditions": {"uid": self._uid}})
+        api.call(
+            "DELETE", api.path_of("pods", self._pod), {"gracePeriodSeconds": 0, "preconditions": {"uid": self._uid}}
+        )
 
     def _tend(self, slot: Slot, volumes: dict[str, Path]) -> None:
         is_broken = self._name in self._machines.broken
@@ -119,9 +134,20 @@ class Pod:
         variables = environment.variables(self._pod, slot.spec, self._machines.volumes)
         self._network = self._network or PodNetwork()
         slot.is_ready, slot.restart_at = False, None
-        slot.probes = (Probe(slot.spec, "readinessProbe", self._network.address), Probe(slot.spec, "livenessProbe", self._network.address))
-        slot.container = Container(self._pod, slot.spec, self._machines.images[slot.spec["image"]], variables, volumes,
-                                   self._network, self._folder, slot.log)
+        slot.probes = (
+            Probe(slot.spec, "readinessProbe", self._network.address),
+            Probe(slot.spec, "livenessProbe", self._network.address),
+        )
+        slot.container = Container(
+            self._pod,
+            slot.spec,
+            self._machines.images[slot.spec["image"]],
+            variables,
+            volumes,
+            self._network,
+            self._folder,
+            slot.log,
+        )
 
     def _stop(self, slot: Slot, container: Container) -> None:
         began, grace = time.monotonic(), self._pod["spec"]["terminationGracePeriodSeconds"]
@@ -147,11 +173,19 @@ class Pod:
     def _report(self, phase: str) -> None:
         main = [slot.status() for slot in self._main]
         ready = str(all(status["ready"] for status in main))
-        status: Object = {"phase": phase, "containerStatuses": main, "initContainerStatuses": [slot.status() for slot in self._init]}
+        status: Object = {
+            "phase": phase,
+            "containerStatuses": main,
+            "initContainerStatuses": [slot.status() for slot in self._init],
+        }
         if self._network:
             status |= {"podIP": self._network.address, "podIPs": [{"ip": self._network.address}]}
         if status != self._reported:
             self._reported = status
             # minReadySeconds counts from this time.
             now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
-            api.set_status("pods", self._pod, status | {"conditions": [{"type": "Ready", "status": ready, "lastTransitionTime": now}]})
+            api.set_status(
+                "pods",
+                self._pod,
+                status | {"conditions": [{"type": "Ready", "status": ready, "lastTransitionTime": now}]},
+            )

@@ -24,13 +24,18 @@ class Probe:
         if self._spec and time.monotonic() >= self._due:
             self._due = time.monotonic() + self._spec["periodSeconds"]
             self._failures = 0 if self._get(self._spec["httpGet"], self._spec["timeoutSeconds"]) else self._failures + 1
-            self._is_passing = self._failures == 0 or (self._is_passing and self._failures < self._spec["failureThreshold"])
+            self._is_passing = self._failures == 0 or (
+                self._is_passing and self._failures < self._spec["failureThreshold"]
+            )
         return self._is_passing
 
     def _get(self, target: Object, seconds: int) -> bool:
         port = self._ports.get(target["port"], target["port"])
-        connection = (http.client.HTTPSConnection(self._address, port, timeout=seconds, context=UNVERIFIED)
-                      if target["scheme"] == "HTTPS" else http.client.HTTPConnection(self._address, port, timeout=seconds))
+        connection = (
+            http.client.HTTPSConnection(self._address, port, timeout=seconds, context=UNVERIFIED)
+            if target["scheme"] == "HTTPS"
+            else http.client.HTTPConnection(self._address, port, timeout=seconds)
+        )
         try:
             with closing(connection):
                 connection.request("GET", target["path"])

@@ -46,9 +46,11 @@ class Services:
         return names
 
     def public_names(self) -> dict[str, list[str]]:
-        return {service["metadata"]["annotations"][HOSTNAME]: [self._balancers[service["metadata"]["uid"]]]
-                for service in self._services.all()
-                if service["metadata"]["uid"] in self._balancers and HOSTNAME in service["metadata"].get("annotations", {})}
+        return {
+            service["metadata"]["annotations"][HOSTNAME]: [self._balancers[service["metadata"]["uid"]]]
+            for service in self._services.all()
+            if service["metadata"]["uid"] in self._balancers and HOSTNAME in service["metadata"].get("annotations", {})
+        }
 
     def pods_behind(self, name: str) -> set[str]:
         service = self._services.find("default", name)
@@ -56,12 +58,21 @@ class Services:
 
     def _addresses(self, service: Object) -> set[tuple[str, int]]:
         hosts = {service["spec"]["clusterIP"], self._balancers.get(service["metadata"]["uid"])} - {"None", None}
-        return {(str(host), port["port"]) for host in hosts for port in service["spec"]["ports"] if "selector" in service["spec"]}
+        return {
+            (str(host), port["port"])
+            for host in hosts
+            for port in service["spec"]["ports"]
+            if "selector" in service["spec"]
+        }
 
     def _ready(self, service: Object) -> list[Object]:
-        return [endpoint for part in self._slices.all()
-                if any(owner["uid"] == service["metadata"]["uid"] for owner in part["metadata"].get("ownerReferences", []))
-                for endpoint in part["endpoints"] or [] if endpoint["conditions"]["ready"]]
+        return [
+            endpoint
+            for part in self._slices.all()
+            if any(owner["uid"] == service["metadata"]["uid"] for owner in part["metadata"].get("ownerReferences", []))
+            for endpoint in part["endpoints"] or []
+            if endpoint["conditions"]["ready"]
+        ]
 
     def _accept(self, listener: socket.socket) -> None:
         while True:
@@ -69,10 +80,14 @@ class Services:
 
     def _forward(self, client: socket.socket) -> None:
         address = client.getsockname()
-        targets = [(endpoint["addresses"][0], port["targetPort"])
-                   for service in self._services.all() if address in self._addresses(service)
-                   for port in service["spec"]["ports"] if port["port"] == address[1]
-                   for endpoint in self._ready(service)]
+        targets = [
+            (endpoint["addresses"][0], port["targetPort"])
+            for service in self._services.all()
+            if address in self._addresses(service)
+            for port in service["spec"]["ports"]
+            if port["port"] == address[1]
+            for endpoint in self._ready(service)
+        ]
         with client, suppress(OSError):
             if targets:
                 with socket.create_connection(random.choice(targets)) as server:

@@ -73,9 +73,14 @@ class Session:
     def relay(self, process: subprocess.Popen[bytes]) -> None:
         for channel, data in zip((STDOUT, STDERR), self._wait(process)):
             self._send(BINARY, bytes([channel]) + data)
-        failure = {"status": "Failure", "reason": "NonZeroExitCode",
-                   "details": {"causes": [{"reason": "ExitCode", "message": str(process.returncode % 256)}]}}
-        self._send(BINARY, bytes([STATUS]) + json.dumps(failure if process.returncode else {"status": "Success"}).encode())
+        failure = {
+            "status": "Failure",
+            "reason": "NonZeroExitCode",
+            "details": {"causes": [{"reason": "ExitCode", "message": str(process.returncode % 256)}]},
+        }
+        self._send(
+            BINARY, bytes([STATUS]) + json.dumps(failure if process.returncode else {"status": "Success"}).encode()
+        )
         self._send(CLOSE, struct.pack("!H", 1000))
         # Closing a socket with unread data would reset the connection, and could lose the status.
         with suppress(OSError):
@@ -90,5 +95,11 @@ class Session:
 
     def _send(self, kind: int, data: bytes) -> None:
         size = len(data)
-        length = bytes([size]) if size < 126 else struct.pack("!BH", 126, size) if size < 65536 else struct.pack("!BQ", 127, size)
+        length = (
+            bytes([size])
+            if size < 126
+            else struct.pack("!BH", 126, size)
+            if size < 65536
+            else struct.pack("!BQ", 127, size)
+        )
         self._handler.wfile.write(bytes([0x80 | kind]) + length + data)

@@ -54,7 +54,10 @@ class Volumes:
         found = (self._secrets if is_secret else self._config_maps).find(namespace, name)
         if not found and not reference.get("optional"):
             raise Missing(name)
-        data = {key: base64.b64decode(text) if is_secret else text.encode() for key, text in (found or {}).get("data", {}).items()}
+        data = {
+            key: base64.b64decode(text) if is_secret else text.encode()
+            for key, text in (found or {}).get("data", {}).items()
+        }
         return {item["path"]: data[item["key"]] for item in reference["items"]} if "items" in reference else data
 
     def _write(self, folder: Path, files: dict[str, bytes], mode: int, group: int) -> None:

@@ -11,11 +11,11 @@ spec:
   type: {{ .Values.external.type }}
   selector: {{- include "highwater.selector" . | nindent 4 }}
   ports:
+    - {name: grpc, port: 7400}
     - {name: http, port: 7402}
     - {name: amqp, port: 5672}
-    {{- /* These clients go on to the leaders, so they need the services of the nodes too. */}}
+    {{- /* Kafka's clients go on to the leaders, so they need the services of the nodes too. */}}
     {{- if .Values.external.enabled }}
-    - {name: grpc, port: 7400}
     - {name: kafka, port: 9094}
     {{- end }}
 {{- end }}
