@@ -2,18 +2,20 @@
 # repository:
 #
 #   docker compose -f deploy/compose.yaml up --build --detach
-#   docker compose -f deploy/compose.yaml exec node-1 /highwater cluster status --wait healthy
+#   docker compose -f deploy/compose.yaml exec node-1 highwater cluster status --wait healthy
 #
 # In the containers, the command line logs in as the user admin, who may do everything:
 #
-#   docker compose -f deploy/compose.yaml exec node-1 /highwater topic create first
-#   echo 'hello, log' | docker compose -f deploy/compose.yaml exec -T node-1 /highwater produce first
-#   docker compose -f deploy/compose.yaml exec node-1 /highwater consume first --from earliest --until-end
-#   docker compose -f deploy/compose.yaml exec node-1 /highwater user create billing --read first > billing.toml
+#   docker compose -f deploy/compose.yaml exec node-1 highwater topic create first
+#   echo 'hello, log' | docker compose -f deploy/compose.yaml exec -T node-1 highwater produce first
+#   docker compose -f deploy/compose.yaml exec node-1 highwater consume first --from earliest --until-end
+#   docker compose -f deploy/compose.yaml exec node-1 highwater user create billing --read first > billing.toml
+#   chmod 600 billing.toml
 #
 # With such a login, programs in the network highwater_default can connect to the nodes: at the addresses in the file,
 # with a Kafka client at node-1:9092, or with a RabbitMQ client at node-1:5672. Programs on this machine use localhost
-# instead, with the ports 17400, 17403 (Kafka) and 17404 (RabbitMQ). `down --volumes` deletes the certificates and all records.
+# instead, with the ports 17400, 17403 (Kafka) and 17404 (RabbitMQ). The console is at https://localhost:17402.
+# docs/containers.md says more. `down --volumes` deletes the certificates and all records.
 
 name: highwater
 
@@ -49,23 +51,24 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-    # In the image, this folder belongs to the nodes' user. A new volume that is mounted there gets the same
+    # In the image, these folders belong to the nodes' user. A new volume that is mounted there gets the same
     # owner.
-    volumes: ["secrets:/var/lib/highwater"]
-    command: [cluster, prepare, node-1, node-2, node-3, --external, "localhost:17400,localhost:17410,localhost:17420", --out, /var/lib/highwater/secrets]
+    volumes: ["secrets:/var/lib/highwater", "authority:/var/lib/highwater-authority"]
+    # If an older version of this file has left ca.key in the volume `secrets`, --authority moves it.
+    command: [cluster, prepare, node-1, node-2, node-3, --external, "localhost:17400,localhost:17410,localhost:17420", --out, /var/lib/highwater/secrets, --authority, /var/lib/highwater-authority]
   node-1:
     <<: *node
-    ports: ["127.0.0.1:17400:7400", "127.0.0.1:17403:9094", "127.0.0.1:17404:5672"]
+    ports: ["127.0.0.1:17400:7400", "127.0.0.1:17402:7402", "127.0.0.1:17403:9094", "127.0.0.1:17404:5672"]
     volumes: ["data-1:/var/lib/highwater", "secrets:/etc/highwater:ro"]
     command: [serve, --config, /etc/highwater/secrets/node-1.toml]
   node-2:
     <<: *node
-    ports: ["127.0.0.1:17410:7400", "127.0.0.1:17413:9094", "127.0.0.1:17414:5672"]
+    ports: ["127.0.0.1:17410:7400", "127.0.0.1:17412:7402", "127.0.0.1:17413:9094", "127.0.0.1:17414:5672"]
     volumes: ["data-2:/var/lib/highwater", "secrets:/etc/highwater:ro"]
     command: [serve, --config, /etc/highwater/secrets/node-2.toml]
   node-3:
     <<: *node
-    ports: ["127.0.0.1:17420:7400", "127.0.0.1:17423:9094", "127.0.0.1:17424:5672"]
+    ports: ["127.0.0.1:17420:7400", "127.0.0.1:17422:7402", "127.0.0.1:17423:9094", "127.0.0.1:17424:5672"]
     volumes: ["data-3:/var/lib/highwater", "secrets:/etc/highwater:ro"]
     command: [serve, --config, /etc/highwater/secrets/node-3.toml]
 
@@ -73,5 +76,7 @@ volumes:
   data-1:
   data-2:
   data-3:
-  # Configuration files of all nodes, and the key of their certificate authority.
+  # Configuration files of all nodes, and the administrator's profile.
   secrets:
+  # The key of the certificate authority. No node mounts it, because it can sign a certificate for any node or user.
+  authority:

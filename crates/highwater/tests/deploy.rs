@@ -67,7 +67,10 @@ fn every_compose_container_has_valid_settings() {
     // All containers share one volume, but `prepare` mounts it at a different path than the nodes.
     let folder = tempfile::tempdir().expect("a temporary folder");
     let secrets = folder.path().to_str().expect("UTF-8");
+    let authority = tempfile::tempdir().expect("a temporary folder");
+    let key_folder = authority.path().to_str().expect("UTF-8");
     let run = |command: &str, more: &[&str]| {
+        let command = command.replace("/var/lib/highwater-authority", key_folder);
         let command =
             command.replace("/var/lib/highwater/secrets", secrets).replace("/etc/highwater/secrets", secrets);
         let mut process = Command::new(BINARY);
@@ -80,9 +83,11 @@ fn every_compose_container_has_valid_settings() {
         assert!(output.status.success(), "{command}: {}", text(&output.stderr));
     };
     run(prepare, &[]);
-    let key = std::fs::read(folder.path().join("ca.key")).expect("it was written");
+    let key_file = authority.path().join("ca.key");
+    let key = std::fs::read(&key_file).expect("it was written");
+    assert!(!folder.path().join("ca.key").exists(), "the nodes mount this folder");
     run(prepare, &[]);
-    assert!(std::fs::read(folder.path().join("ca.key")).expect("there") == key, "each `up` prepares again");
+    assert!(std::fs::read(&key_file).expect("there") == key, "each `up` prepares again");
     for (id, node) in (1..).zip(nodes) {
         run(node, &["--check"]);
         let settings =
