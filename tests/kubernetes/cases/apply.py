@@ -20,6 +20,7 @@ def files_in_the_values_reach_the_cluster(release: Release) -> None:
     password = Path("billing.password").read_text().strip()
     ca = Path("highwater-secrets/ca.pem").read_text()
     login = {"servers": ["highwater-client:7400"], "user": "billing", "password": password, "ca": ca}
+    Path("billing.toml").touch(0o600)
     Path("billing.toml").write_text("".join(f"{key} = {json.dumps(value)}\n" for key, value in login.items()))
     output("highwater", "--profile", "billing.toml", "consume", "orders", "--until-end")
 

@@ -35,9 +35,10 @@ def founder_that_starts_last_leaves_no_topic_with_one_replica(release: Release) 
     cluster.machines.broken.clear()
     cluster.name_server.cache_seconds = usual_cache_seconds
     until("a pod is ready", lambda: release.ready() or (installed.done() and installed.result()))
-    release.producer.create_topic()
+    release.producer.create_topic("highwater-client:7400")
+    installed.result()
     with release.producer.running():
-        installed.result()
+        release.wait_until_healthy()
     release.producer.verify()
 
     expect_equal(sum(node["replicas"] for node in release.nodes().values()), 3 * 4, f"replicas of {TOPIC}")
@@ -59,8 +60,24 @@ def uninstall_is_quick_and_keeps_all_records(release: Release) -> None:
     seconds = time.monotonic() - began
     expect(seconds < UNINSTALL_SECONDS_MAX, f"the uninstall took {seconds:.0f} s")
     print(f"    the uninstall took {seconds:.0f} s")
+    _check_passes_before_an_install()
     readme.shell(readme.command("Install", "helm install"))
+    release.wait_until_healthy()
+
+    readme.shell(f"{readme.upgrade_command()} --set nodes=0")
+    until("the pods are gone", lambda: not release.pods(), UNINSTALL_SECONDS_MAX)
+    readme.shell(readme.upgrade_command())
     release.wait_until_healthy()
     with release.producer.running():
         pass
     release.producer.verify()
+
+
+def _check_passes_before_an_install() -> None:
+    """Argo CD cannot tell an install from an upgrade, and runs the Job before both."""
+    output("kubectl", "delete", "job", "highwater-check", "--ignore-not-found")
+    readme.shell(
+        "helm template highwater deploy/helm/highwater --values values.yaml --show-only templates/check-job.yaml"
+        " | kubectl create --filename -"
+    )
+    output("kubectl", "wait", "job/highwater-check", "--for", "condition=Complete", "--timeout", "60s")

@@ -18,7 +18,7 @@ def release_on_one_machine_survives_the_upgrade(release: Release) -> None:
     release.erase()
     release.cluster.keep_only_machines({"machine-1"})
     _install_as_released(release)
-    release.producer.create_topic()
+    release.producer.create_topic("highwater-1.highwater.default.svc:7400")
     with release.producer.running():
         before = release.processes()
         output(

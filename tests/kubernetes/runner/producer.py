@@ -24,8 +24,10 @@ class Producer:
         self.longest_pause_seconds = 0.0
         self._first_in_topic = 0
 
-    def create_topic(self) -> None:
-        output(*self.command, "topic", "create", TOPIC, "--partitions", "4")
+    def create_topic(self, server: str) -> None:
+        """Retries like a program that starts together with the cluster."""
+        create = [*self.command, "--server", server, "topic", "create", TOPIC, "--partitions=4"]
+        until("the topic is created", lambda: subprocess.run(create, capture_output=True).returncode == 0)
         self._first_in_topic = self.sent
 
     @contextmanager
