@@ -38,6 +38,8 @@ ALL_OBJECTS: Object = {
 REFUSED: list[tuple[Object, str]] = [
     ({"node": 4}, "node"),
     ({"tag": 1.10}, "tag"),
+    ({"image": "registry.example.com:5000/highwater:0.5.0"}, "image"),
+    ({"serviceAccount": {"name": "mine", "annotations": {"role": "bucket"}}}, "annotations"),
     ({"nodes": -1}, "nodes"),
     ({"storage": {"class": "fast"}}, "class"),
     ({"spread": "always"}, "spread"),

@@ -9,6 +9,9 @@ metadata:
   {{- end }}
 automountServiceAccountToken: false
 {{- end }}
+{{- if and (.Values.serviceAccount).name (.Values.serviceAccount).annotations }}
+{{- fail "serviceAccount.annotations are for an account that the chart creates: remove them, or serviceAccount.name" }}
+{{- end }}
 {{- if include "highwater.createsAccount" . }}
 {{- include "highwater.merged" (list (include "highwater.serviceAccount" .) (.Values.merge).serviceAccount) }}
 {{- end }}
