@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from statistics import median
+from functools import partial
 
+from .few_and_many import few_and_many
 from .lengths import Lengths
-from .measurement import heading, order_of_turns, rounded, row, spread
 from .servers import Servers
 
 # A line for each kind of object. A user has a rule and a quota.
@@ -21,14 +21,7 @@ OBJECTS = [
 
 def many_objects(servers: Servers, lengths: Lengths) -> Iterator[str]:
     nodes, counts, rounds = (1, [4, 40], 1) if lengths.is_short else (3, [500, 5000], lengths.rounds)
-    results: list[list[dict[str, float]]] = [[], []]
-    for number in range(rounds):
-        for place in order_of_turns(len(counts), number):
-            results[place].append(seconds_per_command(servers, nodes, counts[place]))
-    yield heading("command", *(f"{count:,} objects" for count in counts), "ratio")
-    for command in results[0][0]:
-        few, many = ([turn[command] for turn in turns] for turns in results)
-        yield row(command, *(f"{rounded(median(times))} s" for times in [few, many]), spread([b / a for a, b in zip(few, many)]))
+    return few_and_many("command", "s", "objects", counts, rounds, partial(seconds_per_command, servers, nodes))
 
 
 def seconds_per_command(servers: Servers, nodes: int, count: int) -> dict[str, float]:

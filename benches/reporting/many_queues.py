@@ -6,13 +6,15 @@ import json
 import time
 from collections.abc import Iterator
 from contextlib import closing
+from functools import partial
 from http.client import HTTPConnection
 from statistics import median
 
 from harness import PATIENCE_SECONDS, Failure
 
+from .few_and_many import few_and_many
 from .lengths import Lengths
-from .measurement import heading, order_of_turns, rounded, row, spread, wait_until_quiet
+from .measurement import wait_until_quiet
 from .servers import Cluster, Servers
 
 HOST = "shop"
@@ -21,14 +23,8 @@ LISTINGS = 5
 
 def many_queues(servers: Servers, lengths: Lengths) -> Iterator[str]:
     nodes, counts, rounds = (1, [1, 10], 1) if lengths.is_short else (3, [500, 5000], lengths.rounds)
-    results: list[list[dict[str, float]]] = [[], []]
-    for number in range(rounds):
-        for place in order_of_turns(len(counts), number):
-            results[place].append(milliseconds_per_queue(servers, nodes, counts[place]))
-    yield heading("time for each queue", *(f"{count:,} queues" for count in counts), "ratio")
-    for action in ["import", "list"]:
-        few, many = ([turn[action] for turn in turns] for turns in results)
-        yield row(action, *(f"{rounded(median(times))} ms" for times in [few, many]), spread([b / a for a, b in zip(few, many)]))
+    costs = partial(milliseconds_per_queue, servers, nodes)
+    return few_and_many("time for each queue", "ms", "queues", counts, rounds, costs)
 
 
 def milliseconds_per_queue(servers: Servers, nodes: int, count: int) -> dict[str, float]:
