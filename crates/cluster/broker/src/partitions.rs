@@ -4,8 +4,6 @@
 //! node, and the listener forwards the request.
 
 mod active_producers;
-mod batch_cache;
-mod byte_budget;
 mod compaction;
 mod end_watch;
 mod fetch;
@@ -13,12 +11,10 @@ mod in_flight_limit;
 mod leader_epoch;
 mod nearby_replica;
 mod offsets;
-mod outbound_budget;
 mod produce;
 mod request_metrics;
 mod route;
 mod schema_checks;
-mod shortage;
 mod subscribe;
 mod write_target;
 
@@ -35,10 +31,8 @@ use crate::remote::LeadersUpdate;
 use crate::replicas::LocalReplicas;
 use crate::transactions::Transactions;
 
-pub use batch_cache::BatchCache;
-pub use byte_budget::{ByteBudget, BytesPermit};
 pub use end_watch::{EndWatch, EndWatcher};
-pub use outbound_budget::{OutboundBudget, OutboundBytes};
+pub use highwater_memory::{BatchCache, ByteBudget, BytesPermit, OutboundBudget, OutboundBytes, Shortage};
 pub use produce::{PendingProduce, Submission};
 pub(crate) use request_metrics::LATENCY_FIRST_BOUND_US;
 use request_metrics::RequestCounters;
@@ -46,7 +40,6 @@ pub use request_metrics::RequestMetrics;
 pub use route::Location;
 pub(crate) use route::Route;
 pub use schema_checks::{NewRecords, PendingCheck, SchemaChecks, Screening};
-pub use shortage::Shortage;
 pub use subscribe::{StartAt, Subscribe, Subscription, SubscriptionRead};
 pub use write_target::WriteTarget;
 

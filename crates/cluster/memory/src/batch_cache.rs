@@ -63,7 +63,8 @@ impl BatchCache {
         (*found == version && offset < entry.records.batch().next_offset()).then(|| Arc::clone(&entry.records))
     }
 
-    pub(super) fn find_stored(&self, version: LogVersion, offset: Offset) -> Option<Batch> {
+    /// Like [`BatchCache::find`], for the batch as the log has it.
+    pub fn find_stored(&self, version: LogVersion, offset: Offset) -> Option<Batch> {
         self.find(version, offset).map(|records| records.batch().clone())
     }
 
