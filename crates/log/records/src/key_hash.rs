@@ -4,7 +4,12 @@ use highwater_types::PartitionIndex;
 
 /// Returns the partition for a key. `partitions` is the topic's partition count, at least 1.
 pub fn partition_for_key(key: &[u8], partitions: u32) -> PartitionIndex {
-    PartitionIndex((murmur2(key) & 0x7fff_ffff) % partitions.max(1))
+    partition_for_hash(murmur2(key), partitions)
+}
+
+/// Like [`partition_for_key`], given the key's [`murmur2`].
+pub fn partition_for_hash(hash: u32, partitions: u32) -> PartitionIndex {
+    PartitionIndex((hash & 0x7fff_ffff) % partitions.max(1))
 }
 
 /// Computes the 32-bit MurmurHash2 with the seed used by Kafka's clients.

@@ -39,7 +39,7 @@ pub use error::RecordsError;
 pub use header::{BatchHeader, field};
 pub use indexed_records::IndexedRecords;
 pub use inspect::{Inspector, RecordView};
-pub use key_hash::{murmur2, partition_for_key};
+pub use key_hash::{murmur2, partition_for_hash, partition_for_key};
 pub use record::{Header, Record, Records};
 pub use split_batches::{Batches, split_batches, split_compacted_batches};
 pub use stamped_batch::StampedBatch;

@@ -9,7 +9,7 @@ use highwater_types::{Offset, TimestampMs};
 
 use crate::attributes::Compression;
 use crate::compression::decompress;
-use crate::decode_record::decode_record;
+use crate::decode_record::{RawRecord, decode_record};
 use crate::error::RecordsError;
 use crate::header::BatchHeader;
 use crate::record_input::RecordInput;
@@ -49,6 +49,18 @@ pub struct Record {
     pub value: Option<Bytes>,
     /// Headers, in order.
     pub headers: Vec<Header>,
+}
+
+impl Record {
+    pub(crate) fn of(batch: &BatchHeader, raw: RawRecord<Bytes>) -> Self {
+        Self {
+            offset: batch.base_offset.plus(raw.offset_delta.into()),
+            timestamp: raw.timestamp,
+            key: raw.key,
+            value: raw.value,
+            headers: raw.headers.into_iter().map(|(key, value)| Header { key, value }).collect(),
+        }
+    }
 }
 
 /// Iterator over the records of a batch: see [`crate::Batch::records`].
@@ -92,13 +104,7 @@ impl Records {
         if self.done && !self.rest.at_end()? {
             return Err(RecordsError::BytesAfterRecords { count: self.record_count() });
         }
-        Ok(Record {
-            offset: self.batch.base_offset.plus(raw.offset_delta.into()),
-            timestamp: raw.timestamp,
-            key: raw.key,
-            value: raw.value,
-            headers: raw.headers.into_iter().map(|(key, value)| Header { key, value }).collect(),
-        })
+        Ok(Record::of(&self.batch, raw))
     }
 }
 

@@ -6,7 +6,7 @@ use highwater_types::{Offset, TimestampMs};
 
 use crate::compression::{compress, decompress};
 use crate::decode_record::decode_record;
-use crate::{Batch, BatchHeader, Compression, RecordsError, field, varint};
+use crate::{Batch, BatchHeader, Compression, Record, RecordsError, field, varint};
 
 /// A batch whose records are decompressed.
 pub struct UnpackedBatch {
@@ -25,6 +25,7 @@ pub struct EncodedRecord<'a> {
     /// outlive the records that it cancels on every replica.
     pub is_tombstone: bool,
     timestamp: TimestampMs,
+    index: usize,
     encoded: &'a [u8],
 }
 
@@ -58,10 +59,17 @@ impl UnpackedBatch {
                 key: raw.key.filter(|_| !is_marker),
                 is_tombstone,
                 timestamp: raw.timestamp,
+                index,
                 encoded,
             });
         }
         Ok(records)
+    }
+
+    /// Decodes one of [`UnpackedBatch::records`] into memory of its own.
+    pub fn copy(&self, record: &EncodedRecord<'_>) -> Result<Record, RecordsError> {
+        let raw = decode_record(&self.header, record.index, &mut Bytes::copy_from_slice(record.encoded))?;
+        Ok(Record::of(&self.header, raw))
     }
 
     /// Builds a batch that begins with the first of `records` and ends with the last, because several Kafka clients hang on a
@@ -126,7 +134,7 @@ impl EncodedRecord<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{BatchBuilder, Header, Record, split_compacted_batches};
+    use crate::{BatchBuilder, Header, split_compacted_batches};
 
     use super::*;
 

@@ -217,6 +217,11 @@ impl History {
         self.folder.close();
     }
 
+    /// Creates or deletes another file of the replica, unless its folder may belong to a successor by now.
+    pub(crate) fn unless_removed<T>(&self, change: impl FnOnce() -> std::io::Result<T>) -> std::io::Result<T> {
+        self.folder.unless_closed(change)
+    }
+
     fn current(&self) -> (u64, Contents) {
         let state = self.state.lock();
         (state.version, state.contents.clone())

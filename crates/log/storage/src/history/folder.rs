@@ -105,6 +105,11 @@ impl Folder {
         })
     }
 
+    pub(super) fn unless_closed<T>(&self, change: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        let next_number = self.next_number.lock();
+        next_number.map_or_else(|| Err(io::Error::other("the replica has been removed")), |_| change())
+    }
+
     pub(super) fn close(&self) {
         *self.next_number.lock() = None;
     }
