@@ -7,12 +7,12 @@ use std::sync::Arc;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use highwater_broker::{Broker, BrokerError, LeadersUpdate};
-use highwater_gateway::Gateway;
 use highwater_gateway::access::Rights;
 use highwater_gateway::convert;
 use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::convert::node_report::{full_report, read_location, topic_bytes, write_location};
 use highwater_gateway::forward::Origin;
+use highwater_gateway::{Gateway, Session};
 use highwater_grpc_api::StartingNode;
 use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
@@ -41,6 +41,14 @@ impl Cluster {
 
     fn broker(&self) -> Result<&Broker, Status> {
         self.broker.as_deref().ok_or_else(|| status(self.bootstrap.unavailable()))
+    }
+
+    /// Acts for the client whose request another node is serving.
+    fn session<T>(&self, request: &Request<T>) -> Result<Session, Status> {
+        let rights = request.extensions().get::<Rights>().cloned();
+        let (gateway, rights) =
+            self.gateway.as_ref().zip(rights).ok_or_else(|| status(self.bootstrap.unavailable()))?;
+        Ok(gateway.session(rights, Origin::of(request)))
     }
 
     /// Checks that a node with a certificate speaks only for itself on the client port.
@@ -157,11 +165,14 @@ impl ClusterService for Cluster {
         &self,
         request: Request<v1::AppendBatchesRequest>,
     ) -> Result<Response<v1::AppendBatchesResponse>, Status> {
-        let rights = request.extensions().get::<Rights>().cloned();
-        let (gateway, rights) =
-            self.gateway.as_ref().zip(rights).ok_or_else(|| status(self.bootstrap.unavailable()))?;
-        let session = gateway.session(rights, Origin::of(&request));
-        session.append_batches(request.into_inner()).await.map(Response::new).map_err(status)
+        self.session(&request)?.append_batches(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn read_key(
+        &self,
+        request: Request<v1::ReadKeyRequest>,
+    ) -> Result<Response<v1::ReadKeyResponse>, Status> {
+        self.session(&request)?.read_key(request.into_inner()).await.map(Response::new).map_err(status)
     }
 
     async fn write_markers(

@@ -56,6 +56,7 @@ mod kafka_producers;
 mod kafka_share;
 mod kafka_share_offsets;
 mod kafka_transactions;
+mod keyed_topics;
 mod lagging_replica;
 mod large_messages;
 mod late_replica;

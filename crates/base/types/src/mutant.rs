@@ -181,11 +181,13 @@ pub enum Mutant {
     SlowVotesMissed,
     /// Plans and their steps count a replica that is not in sync.
     PlanIgnoresSync,
+    /// A write that expects its key to be unchanged ignores the batches in flight.
+    KeyIgnoresInFlight,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 83] = [
+    pub const ALL: [Self; 84] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::AppliedPastDurable,
@@ -269,6 +271,7 @@ impl Mutant {
         Self::BatchNotFetched,
         Self::SlowVotesMissed,
         Self::PlanIgnoresSync,
+        Self::KeyIgnoresInFlight,
     ];
 }
 

@@ -22,7 +22,7 @@ pub use config_error::ConfigError;
 pub use kafka_settings::{SETTINGS_WITHOUT_EFFECT, UNSUPPORTED_SETTINGS, UnsupportedSetting};
 pub use schema_settings::{SCHEMA_SETTINGS, SchemaRule, SchemaRules, SchemaValidation, SubjectNaming};
 pub use setting::{ConfigEntry, ConfigSource, Setting, SettingType};
-pub use settings_table::{DELETION_PROTECTION, FILE_DELETE_DELAY, REMOTE_STORAGE_ENABLE, SETTINGS};
+pub use settings_table::{DELETION_PROTECTION, FILE_DELETE_DELAY, KEYED, REMOTE_STORAGE_ENABLE, SETTINGS};
 pub use suggestion::nearest;
 
 /// Settings that a topic overrides, as a map from name to value. All other settings have their defaults.
@@ -145,6 +145,8 @@ pub struct TopicConfig {
     pub is_remote_copy_disabled: bool,
     /// `remote.storage.enable`.
     pub is_remote_storage_enabled: bool,
+    /// `keyed`.
+    pub is_keyed: bool,
     /// The [`SCHEMA_SETTINGS`].
     pub schemas: SchemaRules,
 }
@@ -177,6 +179,7 @@ impl Default for TopicConfig {
             local_retention_ms: None,
             is_remote_copy_disabled: false,
             is_remote_storage_enabled: false,
+            is_keyed: false,
             schemas: SchemaRules::default(),
         };
         for setting in SETTINGS {
@@ -222,7 +225,7 @@ impl TopicConfig {
     }
 
     /// Returns the settings with their values and sources, ordered by name. `defaults` contains the defaults that
-    /// were changed. Leaves out settings without an effect and those for schemas, unless the topic overrides them.
+    /// were changed. Leaves out [`KEYED`], settings without an effect and those for schemas, unless the topic overrides them.
     pub fn describe(overrides: &ConfigOverrides, defaults: &ConfigOverrides) -> Vec<ConfigEntry> {
         let is_set = |setting: &&Setting| overrides.contains_key(setting.name);
         let has = |name, word| {
@@ -235,7 +238,7 @@ impl TopicConfig {
                     && (is_tiered || !setting.tunes_tiering())
                     && setting.tuned_codec().is_none_or(|codec| has("compression.type", codec))
         };
-        let optional = SCHEMA_SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).filter(is_set);
+        let optional = SCHEMA_SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).chain([KEYED]).filter(is_set);
         let settings = SETTINGS.iter().filter(applies).chain(optional);
         let mut entries: Vec<ConfigEntry> =
             settings.map(|setting| ConfigEntry::of(setting, overrides, defaults)).collect();

@@ -76,7 +76,8 @@ pub use highwater_controller::{
 };
 pub use highwater_group_coordinator::ClientConnection;
 pub use highwater_partition::{
-    ActiveProducer, Fetched, FirstSequence, Isolation, NewRecord, OffsetQuery, TrafficCounts,
+    ActiveProducer, Condition, Fetched, FirstSequence, Isolation, KeyQuery, KeyRecords, NewRecord, OffsetQuery,
+    TrafficCounts,
 };
 pub use highwater_storage::StoreMetrics;
 pub use highwater_transactions::TransactionFilter;

@@ -12,6 +12,7 @@ mod leader_epoch;
 mod nearby_replica;
 mod offsets;
 mod produce;
+mod read_key;
 mod request_metrics;
 mod route;
 mod schema_checks;

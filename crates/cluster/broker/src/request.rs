@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_partition::{Fetched, FirstSequence, Isolation, NewRecord, OffsetQuery};
+use highwater_partition::{Condition, Fetched, FirstSequence, Isolation, NewRecord, OffsetQuery};
 use highwater_types::limits::NAME_KEPT_BYTES_MAX;
 use highwater_types::{
     ClusterId, LeaderEpoch, LogEnds, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs,
@@ -44,8 +44,8 @@ pub struct PartitionRef {
 pub enum ProduceData {
     /// A single RecordBatch v2, built by the producer.
     Batch(Bytes, FirstSequence, Option<InTransaction>),
-    /// A batch that a node has built for a writer, and the offset that it must get.
-    OfWriter(Bytes, Option<Offset>, Option<InTransaction>),
+    /// A batch that a node has built for a writer.
+    OfWriter(Bytes, Option<Condition>, Option<InTransaction>),
     /// Individual records, which the broker combines into a single batch.
     Records(Vec<NewRecord>),
 }

@@ -11,6 +11,7 @@
 //! | [`wake_readers`] | long polls on leaders that have lost their quorum |
 //! | [`periodic_maintenance`] | retention and data removal; uses [`remove_deleted_topics`], [`remove_replicas`] and [`erase_journal`] |
 //! | [`schedule_compaction`], [`cleaner`] | log compaction |
+//! | [`index_keys`] | the index of keyed partitions |
 //! | [`watch_disk`] | a full disk, and the space that is reserved for it |
 //! | [`watch_machine`] | stalls of the workers, and the log lines about a disk, clock or link that half works |
 //! | [`checkpoints`] | checkpoint scheduling |
@@ -31,6 +32,7 @@ mod disk_failure;
 mod drain_nodes;
 mod erase_journal;
 mod find_nodes;
+mod index_keys;
 mod periodic_maintenance;
 mod raise_feature_level;
 mod reconcile_replicas;
@@ -155,6 +157,7 @@ impl Upkeep {
                 maintenance_interval,
             );
             tasks.push(tokio::spawn(self.until_stopped(schedule)));
+            tasks.push(tokio::spawn(self.until_stopped(index_keys::index_keys(Arc::clone(replicas)))));
             tasks.push(tokio::spawn(checkpoints.run(self.stopping.clone())));
             let repair =
                 repair_corrupt_segments::repair(Arc::clone(&self.replicas), Arc::clone(&self.disk_failure));

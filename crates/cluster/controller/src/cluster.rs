@@ -94,6 +94,8 @@ impl FeatureLevel {
     /// Queues remember earlier policies, stranded dead letters and past consumers. Accounts and patterns can be as in
     /// RabbitMQ. Older nodes would reject or forget these records.
     pub const RABBITMQ_PARITY: Self = Self(20);
+    /// Keyed topics. Older leaders would accept a key in any partition, and older nodes would add partitions.
+    pub const KEYED_TOPICS: Self = Self(20);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every

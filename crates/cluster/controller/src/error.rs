@@ -260,6 +260,24 @@ pub enum MetadataError {
         /// Current partition count.
         actual: u32,
     },
+    /// Keys would move to other partitions than their records.
+    #[error(
+        "topic '{name}' is keyed, so each key must keep its partition: create a topic with more partitions, and copy \
+         the records"
+    )]
+    KeyedPartitionsAreFixed {
+        /// Name of the topic.
+        name: TopicName,
+    },
+    /// Existing records may be in other partitions than their keys, and running writers rely on their conditions.
+    #[error(
+        "'keyed' can only be set when a topic is created, and stays as it is for '{name}': create another topic, and \
+         copy the records"
+    )]
+    KeyedIsFixed {
+        /// Name of the topic.
+        name: TopicName,
+    },
     /// The new partitions would exceed the cluster's partition limit.
     #[error("{requested} more partitions do not fit: the cluster has {current} of at most {max}")]
     ClusterFull {
@@ -528,13 +546,15 @@ impl MetadataError {
             Self::TopicExists { .. } => ErrorCode::TopicAlreadyExists,
             Self::UnknownTopic { .. } => ErrorCode::UnknownTopicId,
             Self::UnknownPartition { .. } => ErrorCode::UnknownTopicOrPartition,
-            Self::PartitionCount { .. } | Self::PartitionCountChanged { .. } | Self::ClusterFull { .. } => {
-                ErrorCode::InvalidPartitions
-            }
+            Self::PartitionCount { .. }
+            | Self::PartitionCountChanged { .. }
+            | Self::KeyedPartitionsAreFixed { .. }
+            | Self::ClusterFull { .. } => ErrorCode::InvalidPartitions,
             Self::ReplicationFactor { .. } => ErrorCode::InvalidReplicationFactor,
-            Self::Config(_) | Self::UnfitDefault { .. } | Self::DuplicateSetting { .. } => {
-                ErrorCode::InvalidConfig
-            }
+            Self::Config(_)
+            | Self::KeyedIsFixed { .. }
+            | Self::UnfitDefault { .. }
+            | Self::DuplicateSetting { .. } => ErrorCode::InvalidConfig,
             Self::UnknownVersion { .. }
             | Self::UnknownFeatureLevel { .. }
             | Self::FeatureLevelTooLow { .. } => ErrorCode::Unsupported,

@@ -216,6 +216,7 @@ impl MetadataImage {
         let is_of_queue = || self.hosts.queue_of_topic(topic.id).is_some_and(|queue| queue.owns_topic);
         match topic.name.is_internal() || is_of_queue() {
             true => ChangedDefaults::default(),
+            false if topic.config.is_keyed => self.settings.defaults_on(node).without_expiry(),
             false => self.settings.defaults_on(node),
         }
     }

@@ -161,6 +161,14 @@ impl ChangedDefaults {
         defaults
     }
 
+    /// Leaves out the defaults that would remove records. Only its own settings do that to a keyed topic.
+    pub(crate) fn without_expiry(mut self) -> Self {
+        for defaults in [&mut self.cluster, &mut self.node] {
+            defaults.retain(|name, _| name != "cleanup.policy" && !name.starts_with("retention."));
+        }
+        self
+    }
+
     /// Returns the settings of a topic to which these defaults apply.
     pub(crate) fn config_of(&self, topic: &TopicRecord) -> TopicConfig {
         let mut settings = self.effective();

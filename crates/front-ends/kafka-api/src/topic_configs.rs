@@ -2,7 +2,7 @@
 //! Kafka's tools read them.
 
 use highwater_gateway::ChangedDefaults;
-use highwater_types::topic_config::{SCHEMA_SETTINGS, SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting};
+use highwater_types::topic_config::{KEYED, SCHEMA_SETTINGS, SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting};
 use highwater_types::{ConfigOverrides, Gather as _};
 
 use crate::config_entry::{ConfigEntry, ConfigSource};
@@ -10,8 +10,8 @@ use crate::config_entry::{ConfigEntry, ConfigSource};
 /// Returns the configuration of a topic, ordered by name. `defaults` contains the defaults that were changed.
 pub(crate) fn topic_configs(overrides: &ConfigOverrides, defaults: &ChangedDefaults) -> Vec<ConfigEntry> {
     // Kafka lacks these. A tool that sends back all settings that it has read must not remove them.
-    let for_schemas = SCHEMA_SETTINGS.iter().filter(|setting| overrides.contains_key(setting.name));
-    let settings = SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).chain(for_schemas);
+    let own = SCHEMA_SETTINGS.iter().chain([KEYED]).filter(|setting| overrides.contains_key(setting.name));
+    let settings = SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).chain(own);
     let mut entries: Vec<ConfigEntry> = settings.map(|setting| entry(setting, overrides, defaults)).collect();
     entries.sort_unstable_by_key(|entry| entry.name);
     entries

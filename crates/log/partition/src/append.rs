@@ -17,6 +17,8 @@ mod queue;
 mod quorum_timeout;
 mod ready_tasks;
 
+use std::sync::Arc;
+
 use highwater_records::{Batch, BatchHeader};
 use highwater_types::{Marker, Offset, TimestampMs};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -27,6 +29,7 @@ pub use queue::AppendHold;
 pub(crate) use queue::AppendQueue;
 
 use crate::error::PartitionError;
+use crate::keys::KeyCheck;
 use crate::new_record::NewRecord;
 use crate::producer_state::FirstSequence;
 use crate::topic_codec::Growth;
@@ -84,6 +87,8 @@ pub(crate) struct Request {
     pub(crate) work: Work,
     /// Cached result of [`Work::bytes`], which iterates over all records.
     pub(crate) bytes: usize,
+    /// The murmur2 hashes of its keys, if the topic is keyed.
+    pub(crate) key_hashes: Box<[u32]>,
     /// Time at which the caller stops waiting. Requests not proposed by then are rejected.
     pub(crate) deadline: Instant,
     pub(crate) reply: Reply,
@@ -91,10 +96,19 @@ pub(crate) struct Request {
     pub(crate) permit: OwnedSemaphorePermit,
 }
 
+/// What must hold when a batch is proposed.
+#[derive(Clone)]
+pub(crate) enum Expectation {
+    /// The log ends at this offset.
+    End(Offset),
+    /// Nothing has outdated the writer's search for its keys.
+    Keys(Arc<KeyCheck>),
+}
+
 /// Data to append.
 pub(crate) enum Work {
-    /// A batch built by the producer, and the offset that it must get.
-    Batch(Batch, FirstSequence, Option<Offset>),
+    /// A batch built by the producer.
+    Batch(Batch, FirstSequence, Option<Expectation>),
     /// Individual records, to be combined with records from other requests into one batch.
     Records(Vec<NewRecord>),
     /// A coordinator's decision.

@@ -135,7 +135,7 @@ impl Applier for PartitionApplier {
     fn applied(&mut self) {
         let is_unblocked = self.state.first_open().is_some() && self.state.publish_first_open();
         if std::mem::take(&mut self.log_start_moved) || is_unblocked {
-            self.state.waiters.wake_all();
+            self.state.waiters.wake_readers_of_log();
         }
         let new_bytes = std::mem::take(&mut self.new_bytes);
         if new_bytes > 0 {

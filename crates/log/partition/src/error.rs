@@ -6,7 +6,7 @@
 
 use highwater_archive::ArchiveError;
 use highwater_records::RecordsError;
-use highwater_types::{ErrorCode, NodeId, Offset, TimestampMs};
+use highwater_types::{ErrorCode, NodeId, Offset, PartitionIndex, TimestampMs};
 
 use crate::producer_state::SequenceError;
 
@@ -89,6 +89,69 @@ pub enum PartitionError {
         expected: Offset,
         /// The high watermark.
         end: Offset,
+    },
+    /// A key of a batch has a record that its writer has not seen.
+    #[error("the key has a record at offset {offset}{}, so nothing was written: {}", match .since.0 {
+        0 => String::new(),
+        since => format!(", which is not before the expected offset {since}"),
+    }, match .is_held_back {
+        true => "wait until the open transaction there has ended, read the key, and decide again",
+        false => "read the key, and decide again",
+    })]
+    KeyChanged {
+        /// The writer's condition.
+        since: Offset,
+        /// Of the first such record.
+        offset: Offset,
+        /// Whether readers do not get that record yet.
+        is_held_back: bool,
+    },
+    /// The records that would show a change of a key may be gone.
+    #[error(
+        "the key may have changed since offset {since}, because retention or compaction has removed records below \
+         offset {provable_from}; nothing was written: read the key, and expect the offset at which that read ends"
+    )]
+    KeyChangeUnknown {
+        /// The writer's condition.
+        since: Offset,
+        /// From here on, a key without a record has had none.
+        provable_from: Offset,
+    },
+    /// Another batch that may have one of the keys has not completed. Nothing was written.
+    #[error("another write to the key has not completed yet; nothing was written, try again")]
+    KeyContended,
+    /// A record has no key, although its condition is on keys.
+    #[error("with 'per_key', each record needs a key; nothing was written")]
+    ConditionWithoutKey,
+    /// A key was sent to another partition than its own.
+    #[error(
+        "the topic is keyed, and a key of this batch belongs to partition {home}, not to {sent_to}; nothing was \
+         written: let the client choose partitions by murmur2 as Kafka's Java client does (librdkafka needs \
+         partitioner=murmur2_random)"
+    )]
+    MisplacedKey {
+        /// The partition of the request.
+        sent_to: PartitionIndex,
+        /// The key's partition.
+        home: PartitionIndex,
+    },
+    /// The request is about a key, but the topic has no index.
+    #[error(
+        "only a topic with keyed=true can be read or written by key: create one with `highwater topic create NAME \
+         --config keyed=true`, because an existing topic cannot become keyed"
+    )]
+    NotKeyed,
+    /// Too much of the log had to be read.
+    #[error(
+        "the search for the key took too long, because the leader is still building its index or the bucket is slow; \
+         try again (highwater_key_index_lag shows what is left to index)"
+    )]
+    KeySearchTooLong,
+    /// A file of the index could not be opened or written.
+    #[error("the index of keys cannot be used now: {reason}")]
+    KeyIndexFailed {
+        /// The underlying error.
+        reason: String,
     },
     /// The disk is full. Nothing was written.
     #[error(
@@ -257,16 +320,18 @@ impl PartitionError {
             // A retry asks the coordinator again, which knows the reason.
             Self::NotAdmitted | Self::MarkerUnverified => ErrorCode::ConcurrentTransactions,
             Self::PlainBatchInTransaction => ErrorCode::InvalidTransactionState,
-            Self::MissingKeys { .. } => ErrorCode::InvalidRecord,
+            Self::MissingKeys { .. } | Self::MisplacedKey { .. } => ErrorCode::InvalidRecord,
             Self::TimestampOutOfBounds { .. } => ErrorCode::InvalidTimestamp,
             Self::Sequence(error) => error.code(),
-            Self::OffsetMismatch { .. } => ErrorCode::OffsetMismatch,
+            Self::OffsetMismatch { .. } | Self::KeyChanged { .. } | Self::KeyChangeUnknown { .. } => {
+                ErrorCode::OffsetMismatch
+            }
             Self::Archive(error) => error.code(),
             Self::NoSpace { .. } => ErrorCode::NoSpace,
             Self::Busy { .. } | Self::NoRoomToGrow { .. } => ErrorCode::Throttled,
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
             Self::NotLeader { leader: None } | Self::CutOff => ErrorCode::LeaderNotAvailable,
-            Self::NotCompacted => ErrorCode::InvalidRequest,
+            Self::NotCompacted | Self::NotKeyed | Self::ConditionWithoutKey => ErrorCode::InvalidRequest,
             Self::NotServing => ErrorCode::OffsetNotAvailable,
             Self::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
             Self::Quarantined { .. } | Self::Lost { .. } | Self::Damaged { is_alone: true, .. } => {
@@ -277,6 +342,9 @@ impl PartitionError {
             // reaches another replica or the restarted node.
             Self::Stopped
             | Self::Overtaken
+            | Self::KeyContended
+            | Self::KeySearchTooLong
+            | Self::KeyIndexFailed { .. }
             | Self::ReturnFailed { .. }
             | Self::CompactionBehind { .. }
             | Self::Damaged { is_alone: false, .. }

@@ -21,6 +21,7 @@ mod command;
 mod compaction;
 mod delete_records;
 mod error;
+mod keys;
 mod leader_epochs;
 mod log_version;
 mod new_record;
@@ -47,6 +48,7 @@ pub use command::{CommandError, LogStartReason, PartitionCommand};
 pub use compaction::{CompactionDescription, CompactionGoals};
 pub use delete_records::DeleteBefore;
 pub use error::PartitionError;
+pub use keys::{KeyHome, KeyQuery, KeyRecords, KeyWatch};
 pub use log_version::LogVersion;
 pub use new_record::NewRecord;
 pub use partition::{Partition, PartitionDescription};
@@ -58,9 +60,9 @@ pub use retention::RetentionPass;
 pub use topic_codec::check_stored_size;
 pub use traffic::{Traffic, TrafficCounts};
 pub use transaction_state::{MarkerVerdict, OpenTransaction, TransactionState};
-pub use validation::check_batch;
+pub use validation::{CheckedBatch, check_batch};
 pub use waiters::{DataWaiter, WaitRegistration};
-pub use writer_batch::WriterBatch;
+pub use writer_batch::{Condition, WriterBatch};
 
 #[cfg(test)]
 mod tests;

@@ -4,10 +4,10 @@
 //! advance only through committed log entries. A replica's log start goes back while restored records return (R8).
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use highwater_consensus::RaftGroup;
-use highwater_records::{Batch, Inspector};
+use highwater_records::{Batch, Inspector, murmur2};
 use highwater_storage::Watermarks;
 use highwater_types::limits::PARTITION_IN_FLIGHT_BYTES_MAX;
 use highwater_types::{Clock, NodeId, Offset, PartitionId, Term, TopicConfig};
@@ -19,6 +19,7 @@ use crate::append::{AppendQueue, Appended, NewAppend, PendingAppend, Work};
 use crate::applier::AppliedState;
 use crate::command::{LogStartReason, PartitionCommand};
 use crate::error::PartitionError;
+use crate::keys::Keyed;
 use crate::log_version::LogInstance;
 use crate::new_record::NewRecord;
 use crate::producer_state::FirstSequence;
@@ -48,6 +49,8 @@ pub(crate) struct Inner<R> {
     pub(crate) in_flight_bytes: Arc<Semaphore>,
     /// Since when this process has known the expiry mark at this offset.
     pub(crate) expiry_mark_seen: Mutex<Option<(Instant, Offset)>>,
+    /// Boxed, so that other partitions stay small.
+    pub(crate) keyed: OnceLock<Box<Keyed>>,
 }
 
 /// State of a partition's replica on this node.
@@ -99,6 +102,7 @@ impl<R: Replica> Partition<R> {
                 queue: AppendQueue::default(),
                 in_flight_bytes: Arc::new(Semaphore::new(PARTITION_IN_FLIGHT_BYTES_MAX)),
                 expiry_mark_seen: Mutex::new(None),
+                keyed: OnceLock::new(),
             }),
         }
     }
@@ -155,7 +159,8 @@ impl<R: Replica> Partition<R> {
         inspector: Option<&mut dyn Inspector>,
     ) -> Result<NewAppend<R>, PartitionError> {
         let config = self.config();
-        let batch = validation::check_batch(batch, &config, self.inner.clock.latest(), inspector)?;
+        let batch =
+            validation::check_batch(batch, &config, self.key_home(), self.inner.clock.latest(), inspector)?;
         NewAppend::of_batch(&self.inner, batch, first, None, &config, deadline)
     }
 
@@ -193,7 +198,12 @@ impl<R: Replica> Partition<R> {
         deadline: Instant,
     ) -> Result<NewAppend<R>, PartitionError> {
         validation::check_records(&records, &self.config(), self.inner.clock.latest())?;
-        Ok(NewAppend::new(&self.inner, Work::Records(records), deadline))
+        let mut key_hashes = Box::default();
+        if let Some(home) = self.key_home() {
+            key_hashes = records.iter().filter_map(|record| record.key.as_deref()).map(murmur2).collect();
+            home.check(&key_hashes)?;
+        }
+        Ok(NewAppend::new(&self.inner, Work::Records(records), key_hashes, deadline))
     }
 
     /// Returns the status that the partition's Raft group on this node reported last. Its `is_serving` does not

@@ -83,6 +83,11 @@ impl<R: Replica> Partition<R> {
     }
 
     async fn append_work(&self, work: Work, deadline: Instant) -> Result<(), PartitionError> {
-        NewAppend::new(&self.inner, work, deadline).wait_and_queue().await?.outcome().await.map(drop)
+        NewAppend::new(&self.inner, work, Box::default(), deadline)
+            .wait_and_queue()
+            .await?
+            .outcome()
+            .await
+            .map(drop)
     }
 }

@@ -14,6 +14,7 @@ use highwater_types::limits::{BATCH_DECOMPRESSED_BYTES_MAX, BATCH_RECORDS_MAX};
 use highwater_types::{TimestampMs, TimestampType, TopicConfig, parallelism};
 
 use crate::error::PartitionError;
+use crate::keys::{KeyHome, KeyInspector};
 use crate::new_record::NewRecord;
 
 /// Records of this size are checked within a few milliseconds. Clients send at most 1 MiB by default.
@@ -26,11 +27,39 @@ static TURNS: LazyLock<Vec<Mutex<()>>> =
     LazyLock::new(|| (0..parallelism::scaled(4)).map(|_| Mutex::new(())).collect());
 static NEXT_TURN: AtomicUsize = AtomicUsize::new(0);
 
-/// Checks a batch built by a producer, and returns it. The cheap checks come first.
+/// A batch that may be appended.
+pub struct CheckedBatch {
+    /// The batch.
+    pub batch: Batch,
+    /// The murmur2 hashes of its keys, if its topic is keyed.
+    pub(crate) key_hashes: Box<[u32]>,
+}
+
+/// Checks a batch built by a producer, and returns it. The cheap checks come first. `home` is set if the topic is keyed.
 ///
 /// Also corrects the largest timestamp in the header, as Kafka does. Some producers set it incorrectly, which
 /// would break lookups by timestamp.
 pub fn check_batch(
+    batch: Batch,
+    config: &TopicConfig,
+    home: Option<KeyHome>,
+    now: TimestampMs,
+    inspector: Option<&mut dyn Inspector>,
+) -> Result<CheckedBatch, PartitionError> {
+    assert_eq!(home.is_some(), config.is_keyed, "the keys of a keyed topic are checked");
+    let Some(home) = home else {
+        return Ok(CheckedBatch {
+            batch: verify_batch(batch, config, now, inspector)?,
+            key_hashes: Box::default(),
+        });
+    };
+    let mut keys = KeyInspector { hashes: Vec::new(), next: inspector };
+    let batch = verify_batch(batch, config, now, Some(&mut keys))?;
+    home.check(&keys.hashes)?;
+    Ok(CheckedBatch { batch, key_hashes: keys.hashes.into() })
+}
+
+fn verify_batch(
     batch: Batch,
     config: &TopicConfig,
     now: TimestampMs,

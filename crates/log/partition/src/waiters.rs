@@ -2,6 +2,9 @@
 //! bytes that it still needs. New records in any of these partitions reduce the counter by their size. The
 //! reader is woken once, when the counter reaches 0.
 //!
+//! A waiter can instead watch some keys. The appender wakes it when a batch with one of them completes, so a write
+//! costs nothing for the watchers of other keys.
+//!
 //! Waiters have no deadline. Readers must enforce their own deadlines.
 
 use std::collections::BTreeMap;
@@ -82,21 +85,56 @@ pub(crate) struct Waiters {
 struct List {
     next_id: u64,
     waiting: BTreeMap<u64, Arc<DataWaiter>>,
+    /// By the murmur2 hash of a key, and by id.
+    watching: BTreeMap<(u32, u64), Arc<DataWaiter>>,
     /// Set once the partition has stopped. New waiters are then woken immediately.
     closed: bool,
+}
+
+impl List {
+    /// Returns the id of a new waiter.
+    fn admit(&mut self, waiter: &DataWaiter) -> u64 {
+        if self.closed {
+            waiter.wake();
+        }
+        self.next_id += 1;
+        self.next_id
+    }
 }
 
 impl Waiters {
     /// Registers a waiter until it has been woken or the returned registration is dropped.
     pub(crate) fn register(self: &Arc<Self>, waiter: Arc<DataWaiter>) -> WaitRegistration {
         let mut list = self.list.lock();
-        if list.closed {
-            waiter.wake();
-        }
-        let id = list.next_id;
-        list.next_id += 1;
+        let id = list.admit(&waiter);
         list.waiting.insert(id, waiter);
-        WaitRegistration { waiters: Arc::clone(self), id, download: None }
+        WaitRegistration { waiters: Arc::clone(self), id, key_hashes: None, download: None }
+    }
+
+    /// Like [`Waiters::register`], for the keys with these murmur2 hashes.
+    pub(crate) fn register_keys(
+        self: &Arc<Self>,
+        waiter: Arc<DataWaiter>,
+        hashes: Arc<[u32]>,
+    ) -> WaitRegistration {
+        let mut list = self.list.lock();
+        let id = list.admit(&waiter);
+        list.watching.extend(hashes.iter().map(|hash| ((*hash, id), Arc::clone(&waiter))));
+        WaitRegistration { waiters: Arc::clone(self), id, key_hashes: Some(hashes), download: None }
+    }
+
+    pub(crate) fn wake_keys(&self, hashes: &[u32]) {
+        if hashes.is_empty() {
+            return;
+        }
+        let list = self.list.lock();
+        for hash in hashes.iter().take_while(|_| !list.watching.is_empty()) {
+            list.watching.range((*hash, 0)..=(*hash, u64::MAX)).for_each(|(_, waiter)| waiter.wake());
+        }
+    }
+
+    pub(crate) fn wake_all_keys(&self) {
+        std::mem::take(&mut self.list.lock().watching).into_values().for_each(|waiter| waiter.wake());
     }
 
     /// Reports newly readable bytes to every waiter.
@@ -106,6 +144,12 @@ impl Waiters {
 
     /// Wakes all waiters, no matter how many bytes they still need.
     pub(crate) fn wake_all(&self) {
+        self.wake_readers_of_log();
+        self.wake_all_keys();
+    }
+
+    /// Wakes all waiters but those that watch keys.
+    pub(crate) fn wake_readers_of_log(&self) {
         for waiter in std::mem::take(&mut self.list.lock().waiting).into_values() {
             waiter.wake();
         }
@@ -113,7 +157,8 @@ impl Waiters {
 
     /// Returns whether there are no waiters.
     pub(crate) fn is_empty(&self) -> bool {
-        self.list.lock().waiting.is_empty()
+        let list = self.list.lock();
+        list.waiting.is_empty() && list.watching.is_empty()
     }
 
     /// Wakes all waiters. New waiters are woken as soon as they register.
@@ -133,6 +178,7 @@ impl Waiters {
 pub struct WaitRegistration {
     waiters: Arc<Waiters>,
     id: u64,
+    key_hashes: Option<Arc<[u32]>>,
     download: Option<AbortHandle>,
 }
 
@@ -154,7 +200,11 @@ impl Drop for WaitRegistration {
         if let Some(download) = &self.download {
             download.abort();
         }
-        self.waiters.list.lock().waiting.remove(&self.id);
+        let mut list = self.waiters.list.lock();
+        match &self.key_hashes {
+            Some(hashes) => hashes.iter().for_each(|hash| drop(list.watching.remove(&(*hash, self.id)))),
+            None => drop(list.waiting.remove(&self.id)),
+        }
     }
 }
 

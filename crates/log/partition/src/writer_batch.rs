@@ -7,7 +7,7 @@ use highwater_storage::disk::blocking_in_place;
 use highwater_types::Offset;
 use tokio::time::{Instant, timeout_at};
 
-use crate::append::{NewAppend, Work};
+use crate::append::{Expectation, NewAppend, Work};
 use crate::new_record::NewRecord;
 use crate::producer_state::{FirstSequence, SequenceError};
 use crate::replica::Replica;
@@ -22,14 +22,39 @@ const MERGED_BYTES_MAX: usize = 16 << 10;
 pub struct WriterBatch {
     /// Has a producer id if the writer has a token.
     pub batch: Batch,
-    /// The batch is appended at this offset or not at all.
-    pub expected_offset: Option<Offset>,
+    /// The batch is appended only if this holds.
+    pub condition: Option<Condition>,
     /// When the writer stops waiting.
     pub deadline: Instant,
 }
 
+/// What a writer expects of the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Condition {
+    /// The batch gets this offset.
+    EndsAt(Offset),
+    /// No key of the batch has a record at or after this offset.
+    KeysUnchangedSince(Offset),
+}
+
+impl Condition {
+    /// Returns the offset that the writer has named.
+    pub fn offset(self) -> Offset {
+        let (Self::EndsAt(offset) | Self::KeysUnchangedSince(offset)) = self;
+        offset
+    }
+
+    fn allows(self, base_offset: Offset) -> bool {
+        match self {
+            Self::EndsAt(end) => base_offset == end,
+            Self::KeysUnchangedSince(since) => base_offset >= since,
+        }
+    }
+}
+
 impl<R: Replica> Partition<R> {
-    /// Like [`Partition::new_append`]. If the outcome is a duplicate, call [`Partition::confirm_retry`].
+    /// Like [`Partition::new_append`]. With a condition on keys, pass the result to [`Partition::append_if_unchanged`].
+    /// If the outcome is a duplicate, call [`Partition::confirm_retry`].
     ///
     /// # Errors
     /// Returns an error if the batch is invalid.
@@ -39,15 +64,21 @@ impl<R: Replica> Partition<R> {
         inspector: Option<&mut dyn Inspector>,
     ) -> Result<NewAppend<R>, PartitionError> {
         let config = self.config();
-        let batch = check_batch(sent.batch.clone(), &config, self.inner.clock.latest(), inspector)?;
-        let (first, expected) = (FirstSequence::OfWriter, sent.expected_offset);
-        let is_conditional = batch.producer_id().is_some() || expected.is_some();
-        if is_conditional || batch.size_in_bytes() > MERGED_BYTES_MAX {
-            return NewAppend::of_batch(&self.inner, batch, first, expected, &config, sent.deadline);
+        let checked =
+            check_batch(sent.batch.clone(), &config, self.key_home(), self.inner.clock.latest(), inspector)?;
+        let expected = match sent.condition {
+            Some(Condition::EndsAt(end)) => Some(Expectation::End(end)),
+            Some(Condition::KeysUnchangedSince(_)) => self.keyed().map(|_| None)?,
+            None => None,
+        };
+        let is_conditional = checked.batch.producer_id().is_some() || sent.condition.is_some();
+        if is_conditional || checked.batch.size_in_bytes() > MERGED_BYTES_MAX {
+            let first = FirstSequence::OfWriter;
+            return NewAppend::of_batch(&self.inner, checked, first, expected, &config, sent.deadline);
         }
-        let records =
-            batch.records().map(|record| record.map(new_record)).collect::<Result<_, RecordsError>>()?;
-        Ok(NewAppend::new(&self.inner, Work::Records(records), sent.deadline))
+        let records = checked.batch.records().map(|record| record.map(new_record));
+        let work = Work::Records(records.collect::<Result<_, RecordsError>>()?);
+        Ok(NewAppend::new(&self.inner, work, checked.key_hashes, sent.deadline))
     }
 
     /// Compares a duplicate with what retention and compaction have left of the batch at `original`.
@@ -55,7 +86,7 @@ impl<R: Replica> Partition<R> {
     /// # Errors
     /// Returns [`SequenceError::TokenUsed`] if they differ. If the original cannot be read now, the outcome is unknown.
     pub async fn confirm_retry(&self, sent: &WriterBatch, original: Offset) -> Result<(), PartitionError> {
-        if sent.expected_offset.is_some_and(|expected| expected != original) {
+        if sent.condition.is_some_and(|condition| !condition.allows(original)) {
             return Err(SequenceError::TokenUsed.into());
         }
         match timeout_at(sent.deadline, self.stores(&sent.batch, original)).await {

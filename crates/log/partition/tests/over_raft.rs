@@ -21,8 +21,9 @@ use tokio::time::Instant;
 /// The only member of the Raft group.
 const ALONE: Member = Member { node: NodeId(1), incarnation: Incarnation(1) };
 
-const START: TimestampMs = TimestampMs(1_700_000_000_000);
-const ID: PartitionId = PartitionId { topic: TopicId(uuid::Uuid::from_u128(9)), index: PartitionIndex(0) };
+pub(crate) const START: TimestampMs = TimestampMs(1_700_000_000_000);
+pub(crate) const ID: PartitionId =
+    PartitionId { topic: TopicId(uuid::Uuid::from_u128(9)), index: PartitionIndex(0) };
 
 /// A clock that never advances.
 struct StoppedClock;
@@ -34,14 +35,14 @@ impl Clock for StoppedClock {
 }
 
 /// A node with a single partition, from its start until a power loss.
-struct Node {
+pub(crate) struct Node {
     host: Arc<RaftHost>,
-    partition: Partition,
-    config: watch::Sender<Arc<TopicConfig>>,
+    pub(crate) partition: Partition,
+    pub(crate) config: watch::Sender<Arc<TopicConfig>>,
 }
 
 impl Node {
-    async fn start(disk: &SimDisk, is_first: bool) -> Self {
+    pub(crate) async fn start(disk: &SimDisk, is_first: bool) -> Self {
         let journal = JournalOptions {
             file_bytes: 1 << 20,
             first_file_bytes: 1 << 20,
@@ -78,7 +79,7 @@ impl Node {
         Self { host, partition, config }
     }
 
-    async fn append(&self, batch: Batch) -> Result<Offset, PartitionError> {
+    pub(crate) async fn append(&self, batch: Batch) -> Result<Offset, PartitionError> {
         let appended = self.partition.append(batch, soon()).await?;
         Ok(appended.base_offset)
     }
@@ -108,7 +109,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-fn soon() -> Instant {
+pub(crate) fn soon() -> Instant {
     Instant::now() + PATIENCE
 }
 

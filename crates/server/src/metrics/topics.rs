@@ -30,6 +30,11 @@ pub(super) fn families(mut topics: Vec<TopicMetrics>) -> Vec<Family> {
         "highwater_topic_compaction_failures",
         "Number of replicas on this node whose last compaction failed, by topic.",
     );
+    let index_lag = Family::gauge(
+        "highwater_key_index_lag",
+        "Number of offsets on this node that the index of keys does not cover yet, by keyed topic.",
+    );
+    let index_lags = topics.iter().filter_map(|topic| Some((topic, topic.key_index_lag?)));
     vec![
         counted(
             counter(
@@ -65,6 +70,7 @@ pub(super) fn families(mut topics: Vec<TopicMetrics>) -> Vec<Family> {
             .iter()
             .fold(backlog_bytes, |family, topic| family.with(by(topic), topic.compaction_backlog_bytes)),
         topics.iter().fold(failures, |family, topic| family.with(by(topic), topic.compaction_failures)),
+        index_lags.fold(index_lag, |family, (topic, lag)| family.with(by(topic), lag)),
     ]
 }
 

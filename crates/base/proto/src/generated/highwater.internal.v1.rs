@@ -684,6 +684,44 @@ pub mod activity_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// A key, and where to look for its records.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadKeyRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Id of the topic, a UUID as text.
+    #[prost(string, tag = "2")]
+    pub topic_id: ::prost::alloc::string::String,
+    /// The key's partition.
+    #[prost(uint32, tag = "3")]
+    pub partition: u32,
+    /// The key.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub key: ::prost::bytes::Bytes,
+    /// First offset to look at. Absent for the start of the log.
+    #[prost(int64, optional, tag = "5")]
+    pub offset: ::core::option::Option<i64>,
+    /// Whether only the newest record is wanted.
+    #[prost(bool, tag = "6")]
+    pub only_latest: bool,
+    /// Maximum number of records.
+    #[prost(uint32, tag = "7")]
+    pub max_records: u32,
+    /// Maximum time to wait if the key has no record there, in milliseconds.
+    #[prost(uint32, tag = "8")]
+    pub max_wait_ms: u32,
+}
+/// Response to ReadKey.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReadKeyResponse {
+    /// The records, and the offset up to which the leader has looked.
+    #[prost(message, optional, tag = "1")]
+    pub data: ::core::option::Option<super::super::v1::RecordData>,
+    /// Size of the batches that the leader has read for them.
+    #[prost(uint64, tag = "2")]
+    pub examined_bytes: u64,
+}
 /// One leader's part of a Write.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendBatchesRequest {
@@ -702,6 +740,9 @@ pub struct AppendBatchesRequest {
     /// At most one for each partition.
     #[prost(message, repeated, tag = "5")]
     pub batches: ::prost::alloc::vec::Vec<PartitionBatch>,
+    /// Whether expected_offset applies only to the keys of the batch. Needs feature level 20.
+    #[prost(bool, tag = "6")]
+    pub per_key: bool,
 }
 /// A writer's records for one partition.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1655,6 +1696,33 @@ pub mod cluster_service_client {
                 );
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Reads the records of one key from a partition that this node leads. Never forwarded. Needs feature level 20.
+        pub async fn read_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadKeyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.internal.v1.ClusterService/ReadKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.internal.v1.ClusterService", "ReadKey"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
     }
 }
 /// Generated server implementations.
@@ -1790,6 +1858,11 @@ pub mod cluster_service_server {
             tonic::Response<super::AppendBatchesResponse>,
             tonic::Status,
         >;
+        /// Reads the records of one key from a partition that this node leads. Never forwarded. Needs feature level 20.
+        async fn read_key(
+            &self,
+            request: tonic::Request<super::ReadKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReadKeyResponse>, tonic::Status>;
     }
     /// Calls between nodes.
     #[derive(Debug)]
@@ -2489,6 +2562,51 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AppendBatchesSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.internal.v1.ClusterService/ReadKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadKeySvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::ReadKeyRequest>
+                    for ReadKeySvc<T> {
+                        type Response = super::ReadKeyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::read_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadKeySvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -4872,6 +4872,114 @@ pub mod admin_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// A record.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Record {
+    /// Key. As in Kafka, an absent key differs from an empty one.
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub key: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Value. An absent value (a tombstone) differs from an empty one.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub value: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Headers, in order. Names can repeat.
+    #[prost(message, repeated, tag = "3")]
+    pub headers: ::prost::alloc::vec::Vec<Header>,
+    /// Timestamp in milliseconds since the Unix epoch. In a produce request, it defaults to the time at which
+    /// the node receives the request. In a response, it is absent only if the record was stored without a
+    /// timestamp.
+    #[prost(int64, optional, tag = "4")]
+    pub timestamp_ms: ::core::option::Option<i64>,
+    /// Offset of the record. Always set in responses. Must be absent in produce requests, which are otherwise
+    /// rejected with INVALID_REQUEST.
+    #[prost(int64, optional, tag = "5")]
+    pub offset: ::core::option::Option<i64>,
+}
+/// A header of a record.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Header {
+    /// Name of the header.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// Value of the header. An absent value differs from an empty one.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub value: ::core::option::Option<::prost::bytes::Bytes>,
+}
+/// Individual records, for clients that cannot encode a RecordBatch.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecordList {
+    /// Records, in order.
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<Record>,
+}
+/// Consecutive records of a partition.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecordData {
+    /// Used with RECORD_FORMAT_BATCHES. Each element contains one or more complete batches in Kafka's RecordBatch
+    /// v2 format. The batches are in offset order. Only compaction and transactions leave gaps. Batches are never
+    /// split, so the first batch can start before the requested offset. The client must skip the records before
+    /// that offset. The node sets baseOffset and partitionLeaderEpoch. Unless compaction or the topic's compression.type
+    /// has rewritten a batch, its attributes, CRC and compression are as the producer sent them.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub batches: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Used with RECORD_FORMAT_RECORDS. Starts with the record at the requested offset, or with the next existing
+    /// record.
+    #[prost(message, repeated, tag = "2")]
+    pub records: ::prost::alloc::vec::Vec<Record>,
+    /// Offset at which to continue reading: at least the one after the last returned record. It can advance
+    /// without any record, because the end of a transaction and aborted records take offsets too.
+    #[prost(int64, tag = "3")]
+    pub next_offset: i64,
+    /// Where the log ends for this reader: the high watermark known to the node, less held_back. Only records below
+    /// it are returned.
+    #[prost(int64, tag = "4")]
+    pub high_watermark: i64,
+    /// Log start offset: the first offset that still exists.
+    #[prost(int64, tag = "5")]
+    pub log_start_offset: i64,
+    /// Whether high_watermark covers all committed records. False if the leader was just elected and may still
+    /// report a lower high watermark than its predecessor.
+    #[prost(bool, tag = "6")]
+    pub high_watermark_is_exact: bool,
+    /// Leader epoch of the partition when the records were read.
+    #[prost(uint64, optional, tag = "7")]
+    pub leader_epoch: ::core::option::Option<u64>,
+    /// Number of offsets from high_watermark on that exist, but cannot be read until an open transaction ends.
+    #[prost(uint64, tag = "8")]
+    pub held_back: u64,
+}
+/// Format in which a node returns records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RecordFormat {
+    /// Same as RECORD_FORMAT_BATCHES.
+    Unspecified = 0,
+    /// Kafka RecordBatch v2 bytes, exactly as stored.
+    Batches = 1,
+    /// Individual records. The node decompresses and decodes the batches.
+    Records = 2,
+}
+impl RecordFormat {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RECORD_FORMAT_UNSPECIFIED",
+            Self::Batches => "RECORD_FORMAT_BATCHES",
+            Self::Records => "RECORD_FORMAT_RECORDS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RECORD_FORMAT_UNSPECIFIED" => Some(Self::Unspecified),
+            "RECORD_FORMAT_BATCHES" => Some(Self::Batches),
+            "RECORD_FORMAT_RECORDS" => Some(Self::Records),
+            _ => None,
+        }
+    }
+}
 /// Creates a user or replaces a password.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetUserRequest {
@@ -6203,114 +6311,6 @@ pub mod access_service_server {
     pub const SERVICE_NAME: &str = "highwater.v1.AccessService";
     impl<T> tonic::server::NamedService for AccessServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// A record.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Record {
-    /// Key. As in Kafka, an absent key differs from an empty one.
-    #[prost(bytes = "bytes", optional, tag = "1")]
-    pub key: ::core::option::Option<::prost::bytes::Bytes>,
-    /// Value. An absent value (a tombstone) differs from an empty one.
-    #[prost(bytes = "bytes", optional, tag = "2")]
-    pub value: ::core::option::Option<::prost::bytes::Bytes>,
-    /// Headers, in order. Names can repeat.
-    #[prost(message, repeated, tag = "3")]
-    pub headers: ::prost::alloc::vec::Vec<Header>,
-    /// Timestamp in milliseconds since the Unix epoch. In a produce request, it defaults to the time at which
-    /// the node receives the request. In a response, it is absent only if the record was stored without a
-    /// timestamp.
-    #[prost(int64, optional, tag = "4")]
-    pub timestamp_ms: ::core::option::Option<i64>,
-    /// Offset of the record. Always set in responses. Must be absent in produce requests, which are otherwise
-    /// rejected with INVALID_REQUEST.
-    #[prost(int64, optional, tag = "5")]
-    pub offset: ::core::option::Option<i64>,
-}
-/// A header of a record.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Header {
-    /// Name of the header.
-    #[prost(string, tag = "1")]
-    pub key: ::prost::alloc::string::String,
-    /// Value of the header. An absent value differs from an empty one.
-    #[prost(bytes = "bytes", optional, tag = "2")]
-    pub value: ::core::option::Option<::prost::bytes::Bytes>,
-}
-/// Individual records, for clients that cannot encode a RecordBatch.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RecordList {
-    /// Records, in order.
-    #[prost(message, repeated, tag = "1")]
-    pub records: ::prost::alloc::vec::Vec<Record>,
-}
-/// Consecutive records of a partition.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RecordData {
-    /// Used with RECORD_FORMAT_BATCHES. Each element contains one or more complete batches in Kafka's RecordBatch
-    /// v2 format. The batches are in offset order. Only compaction and transactions leave gaps. Batches are never
-    /// split, so the first batch can start before the requested offset. The client must skip the records before
-    /// that offset. The node sets baseOffset and partitionLeaderEpoch. Unless compaction or the topic's compression.type
-    /// has rewritten a batch, its attributes, CRC and compression are as the producer sent them.
-    #[prost(bytes = "bytes", repeated, tag = "1")]
-    pub batches: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// Used with RECORD_FORMAT_RECORDS. Starts with the record at the requested offset, or with the next existing
-    /// record.
-    #[prost(message, repeated, tag = "2")]
-    pub records: ::prost::alloc::vec::Vec<Record>,
-    /// Offset at which to continue reading: at least the one after the last returned record. It can advance
-    /// without any record, because the end of a transaction and aborted records take offsets too.
-    #[prost(int64, tag = "3")]
-    pub next_offset: i64,
-    /// Where the log ends for this reader: the high watermark known to the node, less held_back. Only records below
-    /// it are returned.
-    #[prost(int64, tag = "4")]
-    pub high_watermark: i64,
-    /// Log start offset: the first offset that still exists.
-    #[prost(int64, tag = "5")]
-    pub log_start_offset: i64,
-    /// Whether high_watermark covers all committed records. False if the leader was just elected and may still
-    /// report a lower high watermark than its predecessor.
-    #[prost(bool, tag = "6")]
-    pub high_watermark_is_exact: bool,
-    /// Leader epoch of the partition when the records were read.
-    #[prost(uint64, optional, tag = "7")]
-    pub leader_epoch: ::core::option::Option<u64>,
-    /// Number of offsets from high_watermark on that exist, but cannot be read until an open transaction ends.
-    #[prost(uint64, tag = "8")]
-    pub held_back: u64,
-}
-/// Format in which a node returns records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum RecordFormat {
-    /// Same as RECORD_FORMAT_BATCHES.
-    Unspecified = 0,
-    /// Kafka RecordBatch v2 bytes, exactly as stored.
-    Batches = 1,
-    /// Individual records. The node decompresses and decodes the batches.
-    Records = 2,
-}
-impl RecordFormat {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "RECORD_FORMAT_UNSPECIFIED",
-            Self::Batches => "RECORD_FORMAT_BATCHES",
-            Self::Records => "RECORD_FORMAT_RECORDS",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "RECORD_FORMAT_UNSPECIFIED" => Some(Self::Unspecified),
-            "RECORD_FORMAT_BATCHES" => Some(Self::Batches),
-            "RECORD_FORMAT_RECORDS" => Some(Self::Records),
-            _ => None,
-        }
     }
 }
 /// A batch for a partition.
@@ -15909,6 +15909,12 @@ pub struct WriteRequest {
     /// ABORTED, and the token stays valid.
     #[prost(int64, optional, tag = "5")]
     pub expected_offset: ::core::option::Option<i64>,
+    /// For a topic with keyed=true: expected_offset applies only to the keys of the records. They are written unless one
+    /// of these keys has a record at or after that offset. Pass next_offsets of the Read that the decision rests on, or
+    /// the offset of the key's last record plus 1. With 0, the keys must have no record. A record of an open transaction
+    /// counts.
+    #[prost(bool, tag = "6")]
+    pub per_key: bool,
 }
 /// Where the records are.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15960,7 +15966,8 @@ pub struct ReadRequest {
     /// Start in each partition. Defaults to the earliest record.
     #[prost(message, optional, tag = "3")]
     pub start: ::core::option::Option<StartPosition>,
-    /// Continues where an earlier response ended. Replaces "partitions", "partition_of_key" and "start".
+    /// Continues where an earlier response ended. Replaces "partitions", "partition_of_key", "start", "only_key" and
+    /// "only_latest".
     #[prost(string, tag = "4")]
     pub cursor: ::prost::alloc::string::String,
     /// Maximum number of records, up to 10000. 0 means 500.
@@ -15975,6 +15982,14 @@ pub struct ReadRequest {
     /// Instead of "partitions": reads the partition that Write chooses for this key, with the records of all its keys.
     #[prost(bytes = "bytes", optional, tag = "8")]
     pub partition_of_key: ::core::option::Option<::prost::bytes::Bytes>,
+    /// With "partition_of_key", for a topic with keyed=true: returns only the records of this key. With wait_ms, the call
+    /// waits for the key's next record.
+    #[prost(bool, tag = "9")]
+    pub only_key: bool,
+    /// With "only_key": returns only the key's newest record, which can be a tombstone. With the cursor, a call returns
+    /// the newest record that has been written since.
+    #[prost(bool, tag = "10")]
+    pub only_latest: bool,
 }
 /// Records, in order within each partition.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -15985,7 +16000,8 @@ pub struct ReadResponse {
     /// Position after these records.
     #[prost(string, tag = "2")]
     pub cursor: ::prost::alloc::string::String,
-    /// Whether all records that can be read now have been returned.
+    /// Whether the reader has got all records that were acknowledged before the call, except for those that held_back
+    /// counts.
     #[prost(bool, tag = "3")]
     pub is_at_end: bool,
     /// Why partitions could not be read. The cursor keeps their positions. If no other partition has anything, the
@@ -15995,6 +16011,13 @@ pub struct ReadResponse {
     /// Where the cursor stands in each partition. At the end, this is the expected_offset for a Write.
     #[prost(map = "uint32, int64", tag = "5")]
     pub next_offsets: ::std::collections::HashMap<u32, i64>,
+    /// Number of offsets that cannot be read until an open transaction ends. They can hold acknowledged records. With
+    /// "only_key", it is 0 unless the key has a record there.
+    #[prost(uint64, tag = "6")]
+    pub held_back: u64,
+    /// Whether the node has left out the records of other keys. Versions before 0.5 ignore "only_key".
+    #[prost(bool, tag = "7")]
+    pub only_key: bool,
 }
 /// A member asks for records.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

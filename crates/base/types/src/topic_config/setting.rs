@@ -2,7 +2,7 @@
 
 use super::suggestion::nearest;
 use super::{
-    ConfigError, ConfigOverrides, SCHEMA_SETTINGS, SETTINGS, SETTINGS_WITHOUT_EFFECT, TopicConfig,
+    ConfigError, ConfigOverrides, KEYED, SCHEMA_SETTINGS, SETTINGS, SETTINGS_WITHOUT_EFFECT, TopicConfig,
     UNSUPPORTED_SETTINGS,
 };
 use crate::limits::BATCH_BYTES_MAX;
@@ -116,6 +116,7 @@ impl Setting {
             .iter()
             .chain(SCHEMA_SETTINGS)
             .chain(SETTINGS_WITHOUT_EFFECT)
+            .chain([KEYED])
             .find(|setting| setting.name == name)
     }
 
@@ -131,7 +132,7 @@ impl Setting {
         if let Some(unsupported) = UNSUPPORTED_SETTINGS.iter().find(|row| row.name == name) {
             return Err(ConfigError::Unsupported { name: unsupported.name, reason: unsupported.reason });
         }
-        let known = SETTINGS.iter().chain(SCHEMA_SETTINGS).map(|setting| setting.name);
+        let known = SETTINGS.iter().chain(SCHEMA_SETTINGS).chain([KEYED]).map(|setting| setting.name);
         Err(ConfigError::Unknown { name: name.to_owned(), nearest: nearest(name, known) })
     }
 

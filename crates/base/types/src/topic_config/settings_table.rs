@@ -18,7 +18,18 @@ pub const FILE_DELETE_DELAY: &str = "file.delete.delay.ms";
 /// Name of the setting that moves a topic's old records to the bucket.
 pub const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
 
-/// The topic settings that take effect, except those for schemas, ordered by name.
+/// Is not among [`SETTINGS`], because it has no default that could be changed, and is shown only where it is set.
+pub const KEYED: &Setting = &Setting {
+    name: "keyed",
+    kind: ON_OR_OFF,
+    default: "false",
+    documentation: "Whether the records of one key can be read, and written only if that key is unchanged. \
+                    Such a topic keeps its number of partitions, and by default all its records. Can only be \
+                    set when the topic is created.",
+    store: |config, value| config.is_keyed = value.word() == "true",
+};
+
+/// The topic settings that take effect, except [`KEYED`] and those for schemas, ordered by name.
 pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "cleanup.policy",

@@ -50,6 +50,7 @@ fn every_setting_takes_effect() {
         ("segment.ms", " 9 "),
     ]);
     let expected = TopicConfig {
+        is_keyed: false,
         schemas: super::SchemaRules::default(),
         local_retention_bytes: None,
         local_retention_ms: None,

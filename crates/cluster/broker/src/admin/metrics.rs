@@ -58,6 +58,8 @@ pub struct TopicMetrics {
     pub compaction_backlog_bytes: u64,
     /// Number of replicas on this node whose last compaction failed.
     pub compaction_failures: u64,
+    /// Number of offsets on this node that the index of keys does not cover yet. `None` unless the topic is keyed.
+    pub key_index_lag: Option<u64>,
 }
 
 impl Admin {
@@ -103,13 +105,25 @@ impl Admin {
             *backlog += partition.dirty_bytes_below(partition.compaction_goals().clean_below);
             *failures += u64::from(partition.log().history().status().failure.is_some());
         }
+        let mut lags: BTreeMap<TopicId, u64> = BTreeMap::new();
+        for partition in self.replicas.partitions().iter().filter(|partition| partition.is_keyed()) {
+            *lags.entry(partition.id().topic).or_default() += partition.key_index_lag();
+        }
         let local = self.replicas.traffic().into_iter().filter_map(|(id, traffic, log_bytes)| {
             // Skip deleted topics. Their replicas may still be running, but the metadata no longer contains
             // their names.
             let topic = image.topic(id)?.name.as_str().to_owned();
             let (compaction_backlog_bytes, compaction_failures) =
                 compaction.get(&id).copied().unwrap_or_default();
-            Some(TopicMetrics { topic, traffic, log_bytes, compaction_backlog_bytes, compaction_failures })
+            let key_index_lag = lags.get(&id).copied();
+            Some(TopicMetrics {
+                topic,
+                traffic,
+                log_bytes,
+                compaction_backlog_bytes,
+                compaction_failures,
+                key_index_lag,
+            })
         });
         let mut topics: Vec<TopicMetrics> = local.collect();
         topics.sort_unstable_by(|a, b| a.topic.cmp(&b.topic));

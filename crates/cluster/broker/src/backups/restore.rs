@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use highwater_archive::{Call, PartitionEntry, RestorePoint, total_bytes};
 use highwater_controller::{
-    BackupChange, MetadataCommand, MetadataImage, PartitionPhase, RestoredFrom, TopicRecord,
+    BackupChange, MetadataCommand, MetadataError, MetadataImage, PartitionPhase, RestoredFrom, TopicRecord,
     plan_cluster_restore, restored_topic,
 };
 use highwater_types::limits::BATCH_BYTES_MAX;
@@ -220,6 +220,9 @@ impl Backups {
         }
         check_level(&image, saved)?;
         check_registry(&image, saved, topic, request)?;
+        if !topic.config.is_keyed && TopicConfig::from_overrides(&request.configs).is_ok_and(|it| it.is_keyed) {
+            return Err(refused(&MetadataError::KeyedIsFixed { name: topic.name.clone() }));
+        }
         let (placement, mut overrides) =
             restored_topic(&image, saved, topic, self.random.next_u64()).map_err(|error| refused(&error))?;
         overrides.extend(request.configs.clone());

@@ -135,7 +135,10 @@ impl Cluster {
 
     /// Refreshes the metadata if other nodes may have changed it without waiting for this node: because it has just
     /// started, is out of touch with the metadata leader, or has been out of touch with any node. Returns whether it has.
-    pub(crate) async fn catch_up(&self) -> Result<bool, BrokerError> {
+    ///
+    /// # Errors
+    /// Returns an error if no metadata leader responds in time.
+    pub async fn catch_up(&self) -> Result<bool, BrokerError> {
         let leader = self.metadata_group.live_leader();
         let is_in_touch = self.is_registered() && leader.is_some_and(|leader| self.is_reachable(leader));
         // Pings return sooner than the changes that were missed.

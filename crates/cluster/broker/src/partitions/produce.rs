@@ -7,11 +7,11 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use highwater_partition::{AppendHold, Appended, NewAppend, PartitionError, PendingAppend, WriterBatch};
+use highwater_partition::{AppendHold, Appended, Condition, NewAppend, PartitionError, WriterBatch};
 use highwater_records::{Batch, RecordsError};
 use highwater_transactions::Producer;
-use highwater_types::TopicName;
 use highwater_types::limits::BATCH_BYTES_MAX;
+use highwater_types::{Offset, TopicName};
 use tokio::time::Instant;
 
 use super::request_metrics::Operation;
@@ -102,10 +102,11 @@ impl Partitions {
         let validated = self.validate(location, data, deadline);
         let (append, produce, waits) =
             validated.inspect_err(|error| self.counters.failed(Operation::Produce, error))?;
-        Ok(match append.try_admit().filter(|_| waits.schemas.is_none() && waits.transaction.is_none()) {
+        let is_ready = waits.schemas.is_none() && waits.transaction.is_none() && waits.keys_since.is_none();
+        Ok(match append.try_admit().filter(|_| is_ready) {
             Some(permit) => {
                 let (pending, hold) = append.queue_held(permit);
-                Submission::Queued(PendingProduce { hold: Some(hold), ..produce.pending(pending) })
+                Submission::Queued(PendingProduce { hold: Some(hold), ..produce.pending(pending.outcome()) })
             }
             None => Submission::Waiting(Box::pin(async move {
                 if let Some(check) = waits.schemas {
@@ -114,8 +115,13 @@ impl Partitions {
                 if let Some((within, producer)) = waits.transaction {
                     produce.enlist(&within, producer).await?;
                 }
+                if let Some((since, sent)) = waits.keys_since.zip(produce.of_writer.clone()) {
+                    let partition = produce.route.partition.clone();
+                    let appended = async move { partition.append_if_unchanged(append, &sent, since).await };
+                    return Ok(produce.pending(Box::pin(appended)));
+                }
                 match append.wait_and_queue().await {
-                    Ok(pending) => Ok(produce.pending(pending)),
+                    Ok(pending) => Ok(produce.pending(pending.outcome())),
                     Err(error) => Err(produce.failed(&error)),
                 }
             })),
@@ -148,12 +154,15 @@ impl Partitions {
                 let screening = check.as_mut().and_then(SchemaCheck::screen);
                 (i64::from(batch.record_count()), route.partition.new_append(batch, first, deadline, screening))
             }
-            ProduceData::OfWriter(bytes, expected_offset, within) => {
+            ProduceData::OfWriter(bytes, condition, within) => {
                 let batch = self.parse(bytes, &route)?;
                 waits.transaction = self.unadmitted(&batch, within, &route)?;
                 check = self.schema_check(&route.topic, || NewRecords::Batch(batch.clone()))?;
                 let screening = check.as_mut().and_then(SchemaCheck::screen);
-                let sent = of_writer.insert(Box::new(WriterBatch { batch, expected_offset, deadline }));
+                if let Some(Condition::KeysUnchangedSince(since)) = condition {
+                    waits.keys_since = Some(since);
+                }
+                let sent = of_writer.insert(Box::new(WriterBatch { batch, condition, deadline }));
                 (i64::from(sent.batch.record_count()), route.partition.new_append_of_writer(sent, screening))
             }
             ProduceData::Records(records) => {
@@ -202,6 +211,8 @@ impl Partitions {
 struct Waits {
     schemas: Option<PendingCheck>,
     transaction: Unadmitted,
+    /// The offset from which the log must be searched for its keys.
+    keys_since: Option<Offset>,
 }
 
 /// The transaction of a batch, if the partition does not know it yet.
@@ -227,9 +238,12 @@ impl Produce {
         Ok(())
     }
 
-    fn pending(self, append: PendingAppend) -> PendingProduce {
+    fn pending(
+        self,
+        append: impl Future<Output = Result<Appended, PartitionError>> + Send + 'static,
+    ) -> PendingProduce {
         let outcome = Box::pin(async move {
-            match append.outcome().await {
+            match append.await {
                 Ok(appended) => {
                     if appended.is_duplicate
                         && let Some(sent) = &self.of_writer

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use highwater_controller::{FeatureLevel, MetadataImage, TopicRecord};
-use highwater_partition::{check_batch, check_stored_size};
+use highwater_partition::{KeyHome, PartitionError, check_batch, check_stored_size};
 use highwater_records::Batch;
-use highwater_types::{TimestampMs, TopicId};
+use highwater_types::{PartitionIndex, TimestampMs, TopicId};
 use tokio::time::Instant;
 
 use super::Partitions;
@@ -43,14 +43,16 @@ impl Partitions {
     pub fn check_write(
         &self,
         target: &WriteTarget,
+        partition: PartitionIndex,
         batch: &Batch,
         now: TimestampMs,
         deadline: Instant,
     ) -> Result<Option<PendingCheck>, BrokerError> {
         let config = &target.topic.config;
         let mut check = self.schema_check(&target.topic, || NewRecords::Batch(batch.clone()))?;
-        check_batch(batch.clone(), config, now, check.as_mut().and_then(SchemaCheck::screen))
-            .and_then(|batch| check_stored_size(&batch, config))
+        let home = config.is_keyed.then_some(KeyHome { partition, partitions: target.partition_count() });
+        check_batch(batch.clone(), config, home, now, check.as_mut().and_then(SchemaCheck::screen))
+            .and_then(|checked| check_stored_size(&checked.batch, config))
             .map_err(|error| BrokerError::new(error.code(), error.to_string()))?;
         Ok(check.and_then(|check| check.rest(deadline)))
     }
@@ -75,6 +77,16 @@ impl WriteTarget {
     /// A node with an older version may not know the topic or all of its partitions.
     pub fn metadata_version(&self) -> u64 {
         self.image.version().0
+    }
+
+    /// Checks that the topic can be written by key.
+    ///
+    /// # Errors
+    /// Returns an error unless it has `keyed=true`.
+    pub fn require_keyed(&self) -> Result<(), BrokerError> {
+        let error = PartitionError::NotKeyed;
+        let refusal = || BrokerError::new(error.code(), error.to_string()).with_topic(self.name());
+        self.topic.config.is_keyed.then_some(()).ok_or_else(refusal)
     }
 
     /// Returns whether all nodes know tokens and expected offsets.

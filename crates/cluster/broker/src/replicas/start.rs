@@ -144,6 +144,9 @@ impl LocalReplicas {
         let options = partition_log_options(&topic.config);
         let group = self.start_group(id, placed, origin, options, Box::new(applier), is_deleted).await?;
         let partition = Partition::new(id, group.clone(), applied, config, Arc::clone(&self.clock), traffic);
+        if topic.config.is_keyed {
+            partition.use_keys(topic.partition_count());
+        }
         self.archive.iter().for_each(|archive| partition.use_archive(Arc::clone(archive)));
         Ok(Running::Records(partition, group))
     }

@@ -43,6 +43,9 @@ pub(super) fn alter_configs(
         return Ok(Decision::unchanged(Outcome::Done));
     }
     settle_config(image, &mut changed)?;
+    if changed.config.is_keyed != current.config.is_keyed {
+        return Err(MetadataError::KeyedIsFixed { name: current.name.clone() });
+    }
     if let Some(queue) = image.hosts().queue_of_topic(topic) {
         queue_topic::check_order(image, queue, &changed)?;
     }

@@ -6,7 +6,7 @@ use highwater_types::dynamic_settings::{
     AMQP_REMOTE_GUEST, CLUSTER_NAME, CLUSTER_SETTINGS, SHARE_ISOLATION_LEVEL, TRANSACTION_TIMEOUT_MAX,
     needs_bucket,
 };
-use highwater_types::topic_config::{DELETION_PROTECTION, SCHEMA_SETTINGS, Setting};
+use highwater_types::topic_config::{DELETION_PROTECTION, KEYED, SCHEMA_SETTINGS, Setting};
 use highwater_types::{ConfigOverrides, NodeId, TimestampMs, TopicConfig, TopicId, TopicName};
 
 use super::{Decision, Effect, partitions};
@@ -104,6 +104,9 @@ pub(super) fn check_level(
     if SCHEMA_SETTINGS.iter().any(|own| own.name == setting.name) {
         return image.require(FeatureLevel::SCHEMAS);
     }
+    if setting.name == KEYED.name {
+        return image.require(FeatureLevel::KEYED_TOPICS);
+    }
     if setting.name == SHARE_ISOLATION_LEVEL {
         return image.require(FeatureLevel::SHARE_ISOLATION);
     }
@@ -137,6 +140,10 @@ pub(super) fn check_level(
 /// Derives `config` from `overrides`, and checks that the settings are consistent with each other and with
 /// the replication factor.
 pub(super) fn settle_config(image: &MetadataImage, topic: &mut TopicRecord) -> Result<(), MetadataError> {
+    if topic.overrides.get(KEYED.name).is_some_and(|value| value == "true") {
+        // Whoever computes a key's state from its events would not notice that the first ones have expired.
+        topic.overrides.entry("retention.ms".to_owned()).or_insert_with(|| "-1".to_owned());
+    }
     topic.config = TopicConfig::from_overrides(&topic.overrides)?;
     image.check_replication(topic, topic.replication_factor())?;
     Ok(())

@@ -35,6 +35,9 @@ pub(super) fn add(
             actual: current.partition_count(),
         });
     }
+    if current.config.is_keyed {
+        return Err(MetadataError::KeyedPartitionsAreFixed { name: current.name.clone() });
+    }
     if let Some(queue) = image.hosts().queue_of_topic(topic) {
         let total = placement.len().saturating_add(current.partitions.len());
         queue_topic::check_partitions(queue, u32::try_from(total).unwrap_or(u32::MAX))?;

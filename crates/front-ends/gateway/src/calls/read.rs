@@ -1,6 +1,7 @@
 //! `Read`, and the page reader that it shares with `Poll` and the HTTP API.
 
 mod cursor;
+mod key_reader;
 mod leaders;
 mod newest_first;
 mod page;
@@ -18,6 +19,7 @@ use highwater_types::{Backoff, ErrorCode};
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
 
+pub use self::key_reader::KeyFilter;
 pub use self::newest_first::NewestFirstReader;
 pub use self::page::{Judge, Page, PageOptions, Survey};
 pub(super) use self::page_reader::{PageReader, Position, Topic};
@@ -75,15 +77,19 @@ impl Session {
         };
         let reader = kept.insert(reader);
         let limit = MessageLimit::of(request.max_message_bytes);
-        let options = limit
-            .page_options(request.max_records, CURSOR_BYTES + reader.positions().len() * POSITION_BYTES)?;
+        // In base64, a key takes a third more.
+        let key_bytes = reader.key().map_or(0, |filter| 2 * filter.key.len());
+        let other_bytes = CURSOR_BYTES + key_bytes + reader.positions().len() * POSITION_BYTES;
+        let options = limit.page_options(request.max_records, other_bytes)?;
         let page = reader.next_page(&options, waits_until.saturating_duration_since(Instant::now())).await?;
         let mut response = v1::ReadResponse {
             records: page.records,
             cursor: reader.cursor(),
             is_at_end: page.is_at_end,
             errors: Vec::new(),
-            next_offsets: reader.positions().iter().map(|at| (at.partition, at.offset)).collect(),
+            next_offsets: reader.next_offsets().collect(),
+            held_back: page.held_back,
+            only_key: reader.key().is_some(),
         };
         response.errors = limit.errors_that_fit(page.errors, || response.encoded_len());
         Ok(response)
@@ -97,6 +103,14 @@ impl Session {
             StartAt::Offset(offset) => Start::Exactly(offset),
             other => Start::Near(other),
         };
+        if request.only_key || request.only_latest {
+            let key =
+                request.partition_of_key.clone().filter(|_| request.only_key && request.partitions.is_empty());
+            let message = "'only_latest' needs 'only_key', which needs 'partition_of_key' and no 'partitions'";
+            let key = key.ok_or_else(|| BrokerError::invalid_request(message))?;
+            let filter = KeyFilter { key, only_latest: request.only_latest };
+            return TopicReader::start_of_key(self, &request.topic, filter, start).await;
+        }
         let partitions = match &request.partition_of_key {
             None => &request.partitions,
             Some(key) if request.partitions.is_empty() => {

@@ -96,6 +96,10 @@ impl Session {
             if is_conditional {
                 require_conditions(&target)?;
             }
+            // A leader of an older version would take it for a condition on the whole partition.
+            if request.per_key {
+                target.require_keyed()?;
+            }
             if token.is_some_and(|token| token.partitions > target.partition_count()) {
                 let message = "the token is from before a restore, when the topic had more partitions: get a new one from InitWriter";
                 return Err(BrokerError::invalid_request(message));

@@ -39,7 +39,7 @@ pub(crate) struct Appender<R: Replica> {
     pub(super) outstanding: VecDeque<(Proposed, R::Handle)>,
     pub(super) in_flight: InFlight,
     /// Term for which `in_flight` is valid.
-    in_flight_term: Term,
+    pub(super) in_flight_term: Term,
     /// Reply channels of callers that retried an in-flight batch, keyed by the number of the original
     /// proposal.
     pub(super) duplicates: BTreeMap<u64, Vec<Reply>>,
@@ -69,6 +69,8 @@ pub(super) struct Proposed {
     /// Number of records in the batch.
     pub(super) records: u64,
     pub(super) bytes: u64,
+    /// The murmur2 hashes of its keys, if the topic is keyed.
+    pub(super) key_hashes: Box<[u32]>,
     /// Whether the batch was built from individual records.
     pub(super) is_built: bool,
     /// The batch's share of the in-flight budget, held until the batch is applied or fails.
@@ -170,7 +172,7 @@ impl<R: Replica> Appender<R> {
             }
             let admitted = match &head.work {
                 Work::Batch(batch, first, expected) => {
-                    let (batch, first, expected) = (batch.clone(), *first, *expected);
+                    let (batch, first, expected) = (batch.clone(), *first, expected.clone());
                     self.admit_batch(batch, first, expected, &config, &mut round)
                 }
                 Work::Records(_) => self.admit_run(&config, &mut round),
@@ -230,6 +232,8 @@ impl<R: Replica> Appender<R> {
         match outcome {
             Ok(()) => {
                 self.partition.queue.barrier_passed();
+                // A batch that has failed may have been applied after all.
+                self.partition.applied.waiters.wake_all_keys();
                 true
             }
             Err(error) => {
@@ -301,7 +305,9 @@ impl<R: Replica> Appender<R> {
     /// Removes the oldest proposal and sends the outcome to its callers.
     fn complete_front(&mut self, outcome: Result<Option<Offset>, PartitionError>) {
         let (proposed, _) = self.outstanding.pop_front().expect("an outcome belongs to the oldest proposal");
-        let Proposed { number, replies, log_append_time, records, bytes, is_built, permits } = proposed;
+        let Proposed { number, replies, log_append_time, records, bytes, key_hashes, is_built, permits } =
+            proposed;
+        self.partition.applied.waiters.wake_keys(&key_hashes);
         if is_built {
             self.built_in_flight.pop_front();
         }

@@ -5,19 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_consensus::RaftGroup;
-use highwater_records::Batch;
+use highwater_types::TopicConfig;
 use highwater_types::limits::PARTITION_IN_FLIGHT_BYTES_MAX;
-use highwater_types::{Offset, TopicConfig};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
-use super::AppendHold;
-use super::{PendingAppend, Work};
+use super::{AppendHold, Expectation, PendingAppend, Work};
 use crate::error::PartitionError;
 use crate::partition::Inner;
 use crate::producer_state::FirstSequence;
 use crate::replica::Replica;
 use crate::topic_codec::{Growth, encode_within_budget};
+use crate::validation::CheckedBatch;
 
 /// Maximum time that a request waits for this node to start serving as the leader. The limit is short, because
 /// another node might already lead the partition, and the producer's next requests queue up behind this one.
@@ -30,28 +29,41 @@ pub struct NewAppend<R: Replica = RaftGroup> {
     pub(super) work: Work,
     /// Cached result of [`Work::bytes`].
     pub(super) bytes: usize,
+    pub(super) key_hashes: Box<[u32]>,
     pub(super) deadline: Instant,
     pub(super) growth: Option<Growth>,
 }
 
 impl<R: Replica> NewAppend<R> {
-    pub(crate) fn new(partition: &Arc<Inner<R>>, work: Work, deadline: Instant) -> Self {
+    pub(crate) fn new(
+        partition: &Arc<Inner<R>>,
+        work: Work,
+        key_hashes: Box<[u32]>,
+        deadline: Instant,
+    ) -> Self {
         let bytes = work.bytes();
-        Self { partition: Arc::clone(partition), work, bytes, deadline, growth: None }
+        Self { partition: Arc::clone(partition), work, bytes, key_hashes, deadline, growth: None }
     }
 
     /// Gives a validated batch the topic's codec first, so that the in-flight budget and the log space count it as it
     /// is stored.
     pub(crate) fn of_batch(
         partition: &Arc<Inner<R>>,
-        batch: Batch,
+        CheckedBatch { batch, key_hashes }: CheckedBatch,
         first: FirstSequence,
-        expected: Option<Offset>,
+        expected: Option<Expectation>,
         config: &TopicConfig,
         deadline: Instant,
     ) -> Result<Self, PartitionError> {
         let (batch, growth) = encode_within_budget(batch, config)?;
-        Ok(Self { growth, ..Self::new(partition, Work::Batch(batch, first, expected), deadline) })
+        Ok(Self { growth, ..Self::new(partition, Work::Batch(batch, first, expected), key_hashes, deadline) })
+    }
+
+    /// Returns another attempt to append the same batch.
+    pub(crate) fn expecting(&self, expected: Expectation) -> Self {
+        let Work::Batch(batch, first, _) = &self.work else { unreachable!("only a batch has a condition") };
+        let work = Work::Batch(batch.clone(), *first, Some(expected));
+        Self::new(&self.partition, work, self.key_hashes.clone(), self.deadline)
     }
 
     /// Returns the append's share of the in-flight budget, for [`NewAppend::queue`]. Returns `None` if the
@@ -87,7 +99,7 @@ impl<R: Replica> NewAppend<R> {
     }
 
     /// Waits up to [`SERVING_WAIT_MAX`] while this node leads the partition but cannot serve it yet.
-    async fn wait_until_serving(&self) -> Result<(), PartitionError> {
+    pub(crate) async fn wait_until_serving(&self) -> Result<(), PartitionError> {
         let mut until = None;
         loop {
             let passing = match self.partition.serving_status() {

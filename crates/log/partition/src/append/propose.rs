@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::appender::{Appender, Proposed, Round, respond};
 use super::coalesce::{Run, build_batch};
-use super::{Appended, Reply, Request, Work};
+use super::{Appended, Expectation, Reply, Request, Work};
 use crate::error::PartitionError;
 use crate::producer_state::{FirstSequence, Verdict};
 use crate::replica::{NoRoom, Proposal, Replica};
@@ -32,7 +32,7 @@ impl<R: Replica> Appender<R> {
         &mut self,
         batch: Batch,
         first: FirstSequence,
-        expected: Option<Offset>,
+        expected: Option<Expectation>,
         config: &TopicConfig,
         round: &mut Round<R>,
     ) -> ControlFlow<()> {
@@ -55,7 +55,7 @@ impl<R: Replica> Appender<R> {
                     return ControlFlow::Continue(());
                 }
                 Ok(Verdict::InFlight { number }) => {
-                    let (reply, _) = self.take_head();
+                    let reply = self.take_head().reply;
                     self.duplicates.entry(number).or_default().push(reply);
                     return ControlFlow::Continue(());
                 }
@@ -66,7 +66,7 @@ impl<R: Replica> Appender<R> {
             }
         }
         if let Some((expected, end)) = condition
-            && let Err(mismatch) = self.check_end(expected, end, round)?
+            && let Err(mismatch) = self.check_expectation(&expected, end, round)?
         {
             self.answer_head(Err(mismatch));
             return ControlFlow::Continue(());
@@ -74,7 +74,7 @@ impl<R: Replica> Appender<R> {
         let Some(reservation) = self.reserve_for_head(batch.size_in_bytes())? else {
             return ControlFlow::Continue(());
         };
-        let (reply, permit) = self.take_head();
+        let Request { reply, permit, key_hashes, .. } = self.take_head();
         let number = self.take_number();
         if is_sequenced {
             self.in_flight.insert(batch.header(), number);
@@ -86,6 +86,7 @@ impl<R: Replica> Appender<R> {
             log_append_time,
             records: record_count(&batch),
             bytes: batch.size_in_bytes() as u64,
+            key_hashes,
             is_built: false,
             permits: vec![permit],
         });
@@ -110,6 +111,22 @@ impl<R: Replica> Appender<R> {
             return ControlFlow::Continue(());
         }
         self.propose_marker((verdict == MarkerVerdict::New).then_some(marker), config, round)
+    }
+
+    fn check_expectation(
+        &self,
+        expected: &Expectation,
+        end: Offset,
+        round: &Round<R>,
+    ) -> ControlFlow<(), Result<(), PartitionError>> {
+        match expected {
+            Expectation::End(expected) => self.check_end(*expected, end, round),
+            Expectation::Keys(check) => {
+                let in_flight = self.outstanding.iter().map(|(proposed, _)| proposed).chain(&round.proposed);
+                let hashes = in_flight.flat_map(|proposed| &proposed.key_hashes);
+                ControlFlow::Continue(check.decide(self.in_flight_term, hashes))
+            }
+        }
     }
 
     /// Compares an expected offset with the high watermark `end`. Returns `Break` while batches in flight may change the
@@ -196,6 +213,7 @@ impl<R: Replica> Appender<R> {
         };
         assert!(batch.size_in_bytes() <= bytes_max, "a batch fits its reservation");
         let (batch, log_append_time) = self.put_log_time(batch, config);
+        let key_hashes = requests.iter().flat_map(|request| &request.key_hashes).copied().collect();
         let (replies, permits) = share(requests);
         let number = self.take_number();
         self.built_in_flight.push_back(Instant::now());
@@ -205,6 +223,7 @@ impl<R: Replica> Appender<R> {
             log_append_time,
             records: record_count(&batch),
             bytes: batch.size_in_bytes() as u64,
+            key_hashes,
             is_built: true,
             permits,
         });
@@ -279,14 +298,12 @@ impl<R: Replica> Appender<R> {
 
     /// Removes the request at the head of the queue and sends `outcome` to its caller.
     fn answer_head(&mut self, outcome: Result<Appended, PartitionError>) {
-        let (reply, _) = self.take_head();
-        respond(reply, outcome);
+        respond(self.take_head().reply, outcome);
     }
 
     /// Removes the request at the head of the queue.
-    fn take_head(&mut self) -> (Reply, OwnedSemaphorePermit) {
-        let head = self.waiting.pop_front().expect("the queue has a head");
-        (head.reply, head.permit)
+    fn take_head(&mut self) -> Request {
+        self.waiting.pop_front().expect("the queue has a head")
     }
 }
 

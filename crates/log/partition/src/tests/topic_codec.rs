@@ -220,7 +220,7 @@ async fn a_writers_retry_is_told_from_a_reused_token_although_the_codec_differs(
     let scenario = Scenario::new(&[("compression.type", "zstd")]);
     let of_writer = |value: &[u8]| WriterBatch {
         batch: filled(idempotent(Compression::None), value),
-        expected_offset: None,
+        condition: None,
         deadline: in_a_minute(),
     };
     let (sent, other) = (of_writer(b"first"), of_writer(b"other"));

@@ -4,10 +4,11 @@ use highwater_types::{ErrorCode, Offset};
 
 use super::*;
 use crate::producer_state::ProducerState;
-use crate::{PendingAppend, WriterBatch};
+use crate::{Condition, PendingAppend, WriterBatch};
 
 async fn queue(scenario: &Scenario, batch: Batch, expected: Option<i64>) -> PendingAppend {
-    let sent = WriterBatch { batch, expected_offset: expected.map(Offset), deadline: in_a_minute() };
+    let sent =
+        WriterBatch { batch, condition: expected.map(Offset).map(Condition::EndsAt), deadline: in_a_minute() };
     scenario.partition.new_append_of_writer(&sent, None).unwrap().wait_and_queue().await.unwrap()
 }
 

@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::Bytes;
 use highwater_broker::BrokerError;
 use prost::Message;
 
@@ -30,6 +31,11 @@ pub(super) struct Cursor {
     /// Average size of the latest records, or 0.
     #[prost(uint32, tag = 6)]
     pub(super) record_bytes: u32,
+    /// Set if only this key is read, from its partition.
+    #[prost(bytes = "bytes", optional, tag = 11)]
+    pub(super) key: Option<Bytes>,
+    #[prost(bool, tag = 12)]
+    pub(super) only_latest: bool,
 }
 
 /// The cursor of a reader that goes backward. Its lists have other tags, so that no node takes it for a [`Cursor`].
@@ -55,8 +61,10 @@ pub(super) struct BackwardCursor {
 
 impl Cursor {
     pub(super) fn parse(text: &str) -> Result<Self, BrokerError> {
-        let is_whole =
-            |cursor: &Self| !cursor.offsets.is_empty() && cursor.offsets.len() == cursor.partitions.len();
+        let is_whole = |cursor: &Self| {
+            let count = cursor.offsets.len();
+            count > 0 && count == cursor.partitions.len() && (cursor.key.is_none() || count == 1)
+        };
         decode(text).filter(is_whole).ok_or_else(damaged)
     }
 

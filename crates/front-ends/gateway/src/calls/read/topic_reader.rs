@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_broker::{BrokerError, NewOffset, StartAt};
+use highwater_broker::{BrokerError, NewOffset, StartAt, TopicRef};
 use highwater_consumer_groups::{Committer, TopicPartitions};
 use highwater_proto::v1;
 use highwater_proto::v1::offset_result::Result as Lookup;
+use highwater_records::partition_for_key;
 use highwater_types::{ErrorCode, FetchedOffsets, Offset, start_of_last_records};
+use tokio::time::timeout;
 
 use super::cursor::Cursor;
+use super::key_reader::{AT_LOG_START, KeyFilter};
 use super::page_reader::outcome;
 use super::{Page, PageOptions, PageReader, Position, Topic};
 use crate::calls::start_offset::place;
@@ -18,11 +21,15 @@ use crate::{Session, convert, to};
 
 /// Keeps a cursor small enough for the head of an HTTP request.
 const PARTITIONS_MAX: usize = 1000;
+/// Enough for a change of the metadata. Each page at the end waits this long while the metadata has no leader.
+const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
 
 /// Reads a topic page by page, with the rights and the quota of a session.
 pub struct TopicReader {
     pages: PageReader,
     has_all_partitions: bool,
+    /// Set if the only partition is read by key.
+    key: Option<KeyFilter>,
 }
 
 /// Where a reader starts in each partition.
@@ -57,7 +64,28 @@ impl TopicReader {
             for (partition, offset) in partitions.into_iter().zip(offsets) {
                 pages.positions.push(Position::new(0, partition, offset.0));
             }
-            Ok(Self { pages, has_all_partitions })
+            Ok(Self { pages, has_all_partitions, key: None })
+        })
+    }
+
+    /// Starts in the partition of a key, and leaves out the records of other keys. The topic must be keyed.
+    pub fn start_of_key<'a>(
+        session: &'a Session,
+        name: &'a str,
+        filter: KeyFilter,
+        start: Start,
+    ) -> BoxFuture<'a, Result<Self, BrokerError>> {
+        Box::pin(async move {
+            session.rights.require(to::Consume, name)?;
+            filter.check()?;
+            let partition = partition_for_key(&filter.key, session.topic_to_read(name, None, 0).await?.count).0;
+            // A leader of an older version would not know the call.
+            session.broker.partitions().write_target(&TopicRef::named(name))?.require_keyed()?;
+            let start = match start {
+                Start::Near(StartAt::Earliest) => Start::Exactly(Offset(AT_LOG_START)),
+                other => other,
+            };
+            Ok(Self { key: Some(filter), ..Self::start(session, name, &[partition], start).await? })
         })
     }
 
@@ -68,8 +96,16 @@ impl TopicReader {
         cursor: &'a str,
     ) -> BoxFuture<'a, Result<Self, BrokerError>> {
         Box::pin(async move {
-            let Cursor { topic_id, has_all_partitions, partitions, offsets, leader_epochs, record_bytes } =
-                Cursor::parse(cursor)?;
+            let Cursor {
+                topic_id,
+                has_all_partitions,
+                partitions,
+                offsets,
+                leader_epochs,
+                record_bytes,
+                key,
+                only_latest,
+            } = Cursor::parse(cursor)?;
             check_size(partitions.len())?;
             let topic = Topic { name: name.to_owned(), id: topic_id };
             let mut pages = PageReader::new(session.clone(), vec![topic], record_bytes);
@@ -78,7 +114,8 @@ impl TopicReader {
                 at.leader_epoch = leader_epochs.get(index).copied().unwrap_or(0);
                 pages.positions.push(at);
             }
-            let mut reader = Self { pages, has_all_partitions };
+            let key = key.map(|key| KeyFilter { key, only_latest });
+            let mut reader = Self { pages, has_all_partitions: has_all_partitions && key.is_none(), key };
             reader.refresh().await?;
             if session.cluster().is_restored() {
                 reader.lower_lost_positions().await?;
@@ -108,7 +145,41 @@ impl TopicReader {
         options: &'a PageOptions,
         wait: Duration,
     ) -> BoxFuture<'a, Result<Page, BrokerError>> {
-        Box::pin(async move { self.pages.next_page(options, wait).await?.unless_stuck() })
+        Box::pin(async move {
+            if let Some(key) = &self.key {
+                let PageReader { session, topics, positions, .. } = &mut self.pages;
+                return key
+                    .next_page(session, &topics[0], &mut positions[0], options, wait)
+                    .await?
+                    .unless_stuck();
+            }
+            let mut page = self.pages.next_page(options, wait).await?.unless_stuck()?;
+            if page.is_at_end && self.has_all_partitions {
+                page.is_at_end = !self.has_got_partitions().await;
+            }
+            Ok(page)
+        })
+    }
+
+    /// Returns whether the topic has partitions that this reader has not seen. A node that was paused or cut off may not
+    /// know them, although they have acknowledged records.
+    async fn has_got_partitions(&self) -> bool {
+        let cluster = self.pages.session.broker.cluster();
+        // Without a quorum, no partitions can have been added.
+        let _ = timeout(CATCH_UP_WAIT, cluster.catch_up()).await;
+        cluster
+            .partitions_of(&self.topic().name)
+            .is_ok_and(|found| found.count as usize > self.positions().len())
+    }
+
+    /// Returns the next offset to read in each partition.
+    pub fn next_offsets(&self) -> impl Iterator<Item = (u32, i64)> {
+        self.positions().iter().map(|at| (at.partition, at.offset))
+    }
+
+    /// Returns which records the reader is limited to, if any.
+    pub fn key(&self) -> Option<&KeyFilter> {
+        self.key.as_ref()
     }
 
     /// Returns the position after the latest page.
@@ -120,6 +191,8 @@ impl TopicReader {
             offsets: self.positions().iter().map(|at| at.offset).collect(),
             leader_epochs: self.positions().iter().map(|at| at.leader_epoch).collect(),
             record_bytes: self.pages.record_bytes,
+            key: self.key.as_ref().map(|filter| filter.key.clone()),
+            only_latest: self.key.as_ref().is_some_and(|filter| filter.only_latest),
         };
         cursor.to_text()
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_broker::{Broker, BrokerError, InTransaction, LeaderHint, ProduceData, Submission};
+use highwater_broker::{Broker, BrokerError, Condition, InTransaction, LeaderHint, ProduceData, Submission};
 use highwater_proto::internal::v1::append_outcome::Outcome;
 use highwater_proto::internal::v1::{
     AppendBatchesRequest, AppendBatchesResponse, AppendOutcome, PartitionBatch,
@@ -68,17 +68,28 @@ pub(super) async fn append_here(
     request: AppendBatchesRequest,
 ) -> Result<Outcomes, BrokerError> {
     let (bytes, deadline) = (batch_bytes(&request), convert::produce_deadline(0));
-    let AppendBatchesRequest { topic, topic_id, transactional_id, expected_offset, batches } = request;
+    let AppendBatchesRequest { topic, topic_id, transactional_id, expected_offset, per_key, batches } = request;
+    let condition = condition(expected_offset, per_key)?;
     let topic = convert::topic_ref(topic, &topic_id)?;
     let within =
         (!transactional_id.is_empty()).then_some(InTransaction { id: transactional_id, is_announced: false });
     let submit = |PartitionBatch { partition, batch }| {
         let location = broker.partitions().locate_here(&topic, PartitionIndex(partition));
-        let data = ProduceData::OfWriter(batch, expected_offset.map(Offset), within.clone());
+        let data = ProduceData::OfWriter(batch, condition, within.clone());
         committed(broker.partitions().submit_held(location, data, deadline))
     };
     let submitted: Vec<_> = sized(bytes, || batches.into_iter().map(submit).collect());
     Ok(join_all(submitted).await)
+}
+
+pub(super) fn condition(expected_offset: Option<i64>, per_key: bool) -> Result<Option<Condition>, BrokerError> {
+    match (expected_offset.map(convert::offset).transpose()?, per_key) {
+        (Some(offset), true) => Ok(Some(Condition::KeysUnchangedSince(offset))),
+        (offset, false) => Ok(offset.map(Condition::EndsAt)),
+        (None, true) => Err(BrokerError::invalid_request(
+            "'per_key' needs 'expected_offset': pass where your read of the key has ended, or 0 for a new key",
+        )),
+    }
 }
 
 async fn committed(submission: Result<Submission, BrokerError>) -> Result<Offset, BrokerError> {

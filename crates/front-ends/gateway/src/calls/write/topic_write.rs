@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::BoxFuture;
-use highwater_broker::{BrokerError, PendingCheck, WriteTarget};
+use highwater_broker::{BrokerError, Condition, PendingCheck, WriteTarget};
 use highwater_proto::internal::v1::{AppendBatchesRequest, PartitionBatch};
 use highwater_proto::v1;
 use highwater_records::{BatchBuilder, Header, RecordsError, partition_for_key};
 use highwater_types::{ErrorCode, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
+use super::append_batches::condition;
 use super::delivery::{Delivery, Retry};
 use super::token::Token;
 use super::{Resend, sized};
@@ -20,7 +21,7 @@ pub struct TopicWrite {
     target: WriteTarget,
     token: Option<Token>,
     transaction: Option<v1::TransactionHandle>,
-    expected_offset: Option<Offset>,
+    condition: Option<Condition>,
     resend: Resend,
     now: TimestampMs,
     /// Whether the client has set the time of any record.
@@ -57,6 +58,7 @@ impl TopicWrite {
     ) -> Result<Self, BrokerError> {
         let hashed_partitions = token.map_or(target.partition_count(), |token| token.partitions);
         let seed = token.map_or_else(|| session.broker.random().next_u64(), Token::seed);
+        let condition = condition(request.expected_offset, request.per_key)?;
         let mut write = Self {
             now: session.broker.clock().latest(),
             has_client_time: false,
@@ -64,7 +66,7 @@ impl TopicWrite {
             target,
             token,
             transaction: request.transaction,
-            expected_offset: request.expected_offset.map(convert::offset).transpose()?,
+            condition,
             resend,
             hashed_partitions,
             keyless_partition: partition_for_key(&seed.to_le_bytes(), hashed_partitions).0,
@@ -123,7 +125,8 @@ impl TopicWrite {
                 topic: self.target.name().to_owned(),
                 topic_id: self.target.id().to_string(),
                 transactional_id: self.transaction.take().unwrap_or_default().transactional_id,
-                expected_offset: self.expected_offset.map(|offset| offset.0),
+                expected_offset: self.condition.map(|condition| condition.offset().0),
+                per_key: matches!(self.condition, Some(Condition::KeysUnchangedSince(_))),
                 batches: Vec::new(),
             };
             let delivery = Delivery { session: &self.session, target: &self.target, envelope, retry };
@@ -146,7 +149,7 @@ impl TopicWrite {
     }
 
     fn check_partitions(&self) -> Result<(), BrokerError> {
-        match (self.builders.len(), self.expected_offset) {
+        match (self.builders.len(), self.condition) {
             (0, _) => Err(BrokerError::invalid_request("the request holds no records")),
             (2.., Some(_)) => Err(BrokerError::invalid_request(
                 "with expected_offset, all records must go to one partition: give them one key, or name the partition",
@@ -181,8 +184,13 @@ impl TopicWrite {
             let batch = builder.build_smallest_as(id, epoch, sequence).map_err(no_batch)?;
             if checks_first {
                 let partitions = self.session.broker.partitions();
-                let checked =
-                    partitions.check_write(&self.target, &batch, self.now, convert::produce_deadline(0));
+                let checked = partitions.check_write(
+                    &self.target,
+                    PartitionIndex(partition),
+                    &batch,
+                    self.now,
+                    convert::produce_deadline(0),
+                );
                 let pending = checked.map_err(|error| self.unwritten(partition, error))?;
                 checks.extend(pending.map(|check| (partition, check)));
             }
