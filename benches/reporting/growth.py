@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import json
 import os
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from statistics import median
 
 from .lengths import Lengths
-from .measurement import heading, idle_state, kafka_load, rounded, row, wait_until_quiet
+from .measurement import cpu_seconds_above_idle, heading, idle_state, kafka_load, rounded, row, wait_until_quiet
 from .servers import Cluster, Servers
 
 IDLE_ENTRIES, IDLE_PARTITIONS = 1_000_000, 200
@@ -102,11 +101,8 @@ def written_per_byte(node: Cluster, divisor: int) -> float:
 def costs_of_changes(cluster: Cluster, divisor: int) -> dict[str, float]:
     """Leaves out what the nodes use meanwhile without any change."""
     def cpu_ms(mode: str) -> float:
-        count, began, before = max(50 // divisor, 1), time.monotonic(), cluster.cpu_seconds()
-        idle_state(cluster, mode, count)
-        after = cluster.cpu_seconds()
-        time.sleep(time.monotonic() - began)
-        return 1000 * (after - before - (cluster.cpu_seconds() - after)) / count
+        count = max(50 // divisor, 1)
+        return 1000 * cpu_seconds_above_idle(cluster, lambda: idle_state(cluster, mode, count))[1] / count
 
     idle_state(cluster, "queues", 1)
     if divisor == 1:

@@ -8,17 +8,20 @@ import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 from statistics import median
+from typing import TypeVar
 
 from harness import Failure
 
 from .servers import Cluster, Servers, joined
-from .tools import load_generator, run
+from .tools import load_generator, record_load_generator, run
 
 SIZES = {100: "100 B", 1024: "1 KiB"}
 # A new Kafka broker gets faster for about a minute, while the JVM compiles its code.
 KAFKA_WARM_UP = "60s"
 # Servers with a thousand partitions may never be this quiet, so the wait has a limit.
 QUIET_CORES, QUIET_SECONDS, QUIET_CHECKS_MAX = 0.25, 0.5, 20
+
+T = TypeVar("T")
 
 
 class Turns:
@@ -98,6 +101,15 @@ def measure(cluster: Cluster, load: Callable[[Cluster], str]) -> dict[str, float
     return figures | {"cpu_us": (cluster.cpu_seconds() - before) * 1e6 / figures["records"]}
 
 
+def cpu_seconds_above_idle(cluster: Cluster, work: Callable[[], T]) -> tuple[T, float]:
+    """Returns the work's result, and the servers' CPU time less what they then use in as much time without work."""
+    began, before = time.monotonic(), cluster.cpu_seconds()
+    result = work()
+    after = cluster.cpu_seconds()
+    time.sleep(time.monotonic() - began)
+    return result, after - before - (cluster.cpu_seconds() - after)
+
+
 def spread(ratios: Sequence[float]) -> str:
     return f"{median(ratios):.2f}x [{min(ratios):.2f} - {max(ratios):.2f}]"
 
@@ -124,6 +136,11 @@ def warmed_up(cluster: Cluster) -> Cluster:
 
 def queue_load(cluster: Cluster, *options: object) -> str:
     return run(load_generator("queue-load"), f"-url=amqp://guest:guest@127.0.0.1:{cluster.ports['amqp'][0]}", *options)
+
+
+def record_load(topic: str, cluster: Cluster, *options: object) -> str:
+    protocol = "nats" if "nats" in cluster.ports else "grpc"
+    return run(record_load_generator(), f"-{protocol}", cluster.addresses(protocol), "-topic", topic, *options)
 
 
 def idle_state(cluster: Cluster, mode: str, count: int, partitions: int = 1, topic: str = "idle") -> None:

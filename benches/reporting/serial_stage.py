@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Iterator
 from pathlib import Path
 from statistics import median
 
 from .lengths import Lengths
 from .measurement import heading, kafka_load, rounded, row
-from .servers import Cluster, Servers, cpu_seconds
+from .servers import Cluster, Servers
 
 # The size of a batch in kB, and the number of partitions.
 WORKLOADS = [(4, 300), (32, 60), (900, 12), (900, 1)]
@@ -36,6 +37,11 @@ def turn(cluster: Cluster, size: int, seconds: float) -> tuple[float, float]:
 
 def journal_seconds(cluster: Cluster) -> float:
     return sum(cpu_seconds(thread) for pid in cluster.pids for thread in Path(f"/proc/{pid}/task").iterdir() if is_journal(thread))
+
+
+def cpu_seconds(thread: Path) -> float:
+    stat = (thread / "stat").read_text().rpartition(")")[2].split()
+    return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def is_journal(thread: Path) -> bool:

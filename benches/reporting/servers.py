@@ -38,7 +38,8 @@ class Cluster:
         return joined(f"127.0.0.1:{port}" for port in self.ports[protocol])
 
     def cpu_seconds(self) -> float:
-        return sum(cpu_seconds(Path(f"/proc/{pid}")) for pid in self.pids)
+        """Reads the clocks that clock_getcpuclockid names on Linux. The ticks in /proc are too coarse for a reader."""
+        return sum(time.clock_gettime(~pid << 3 | 2) for pid in self.pids)
 
     def total(self, series: str) -> float:
         """Adds up a metric of all Highwater nodes."""
@@ -272,12 +273,6 @@ class Servers:
     def _wait_for_line(self, programs: Sequence[Program], text: str) -> None:
         for program in programs:
             self.wait(f"{program.name} prints {text!r}", lambda: text in program.printed())
-
-
-def cpu_seconds(task: Path) -> float:
-    """Takes the folder of a process or a thread in /proc."""
-    stat = (task / "stat").read_text().rpartition(")")[2].split()
-    return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def joined(parts: Iterable[object]) -> str:

@@ -18,6 +18,7 @@ from .disturbances import disturbances
 from .growth import growth
 from .grpc_stubs import CONFLUENT_KAFKA_VERSION, grpc_stubs
 from .idle_clients import idle_clients
+from .keys import keys
 from .large_cluster import large_cluster
 from .lengths import Lengths
 from .limited_disks import limited_disks
@@ -27,6 +28,7 @@ from .measurement import SIZES, Comparison, Turns, cluster_options, heading, lat
 from .memory_limit import memory_limit
 from .node_replacement import node_replacement
 from .ordered_queues import ordered_queues
+from .poll_backlog import poll_backlog
 from .round_trip import round_trip
 from .schemas import schemas
 from .serial_stage import serial_stage
@@ -137,7 +139,7 @@ WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "steady": steady, "schemas": schemas,
     "ordered-queues": ordered_queues, "many-queues": many_queues, "growth": growth, "disturbances": disturbances,
     "idle-clients": idle_clients, "serial-stage": serial_stage, "large-cluster": large_cluster, "churn": churn,
-    "many-objects": many_objects,
+    "many-objects": many_objects, "keys": keys, "poll-backlog": poll_backlog,
 }
 # These take as long as all others together.
 ONLY_BY_NAME = {"steady", "large-cluster", "churn"}

@@ -41,8 +41,15 @@ def rabbitmq_server() -> str:
 @functools.cache
 def load_generator(name: str) -> Path:
     """Builds a program of benches/load."""
-    install(["go", "build", "-buildvcs=false", "-o", TOOLS / name, f"./{name}"], BENCHES / "load")
+    install(["go", "build", "-buildvcs=false", "-o", TOOLS / name], BENCHES / "load" / name)
     return TOOLS / name
+
+
+@functools.cache
+def record_load_generator() -> Path:
+    """It uses the stubs of the example in Go."""
+    install([BENCHES.parent / "examples/go/setup"], BENCHES)
+    return load_generator("record-load")
 
 
 def run(program: Path, *arguments: object) -> str:

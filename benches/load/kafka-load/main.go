@@ -6,7 +6,7 @@
 //	kafka-load -brokers … [-size 1024] [-rate 1000]  loads it
 //	kafka-load -brokers … [-rate 1000] -windows      loads it until the input ends, and prints figures for each line of input
 //	kafka-load -brokers … -fill 10000 [-keys 1000]   only writes this many records, and measures their acknowledgements
-//	kafka-load -brokers … -read 10000                only reads this many records
+//	kafka-load -brokers … -read 10000 [-in-group]    only reads this many records
 //	kafka-load -brokers … -transactors 16            only commits transactions that span -partitions partitions
 //	kafka-load -brokers … -avro 1 [-lz4]             only writes Avro records that name the schema with this id
 //	kafka-load -brokers … -set name=value            changes a setting of the topic
@@ -53,6 +53,7 @@ var (
 	batchBytes  = flag.Int("batch", 1000012, "largest batch, in bytes")
 	fill        = flag.Int("fill", 0, "only write this many records")
 	readCount   = flag.Int("read", 0, "only read this many records, from the start")
+	inGroup     = flag.Bool("in-group", false, "with -read: as the member of a new group, which commits and leaves")
 	fetchCount  = flag.Int("fetch", 0, "like -read, from one broker and partition, without decoding the records")
 	keys        = flag.Int("keys", 0, "with -fill: choose each key at random among this many; 0 means that all differ")
 	transactors = flag.Int("transactors", 0, "only commit transactions, with this many producers")
@@ -205,13 +206,17 @@ func connectedPair(ctx context.Context) (producer, consumer *kgo.Client) {
 
 // joinAtEnd returns the member of a new group that skips the records of earlier runs.
 func joinAtEnd(ctx context.Context) *kgo.Client {
-	admin, group := kadm.NewClient(connect()), fmt.Sprintf("load-%d", time.Now().UnixNano())
+	admin, group := kadm.NewClient(connect()), newGroup()
 	defer admin.Close()
 	ends, err := admin.ListEndOffsets(ctx, *topic)
 	check(err)
 	check(ends.Error())
 	check(admin.CommitAllOffsets(ctx, group, ends.Offsets()))
 	return connect(kgo.ConsumerGroup(group), kgo.ConsumeTopics(*topic))
+}
+
+func newGroup() string {
+	return fmt.Sprintf("load-%d", time.Now().UnixNano())
 }
 
 // produce returns the number of records once all are acknowledged. At a constant rate, a late record counts with its delay.

@@ -19,11 +19,19 @@ const (
 )
 
 func readTopic(ctx context.Context) {
-	client := connect(kgo.ConsumeTopics(*topic))
+	options := []kgo.Opt{kgo.ConsumeTopics(*topic)}
+	if *inGroup {
+		options = append(options, kgo.ConsumerGroup(newGroup()))
+	}
+	client := connect(options...)
 	for count := 0; count < *readCount; {
 		fetches := client.PollFetches(ctx)
 		check(fetches.Err())
 		count += fetches.NumRecords()
+	}
+	if *inGroup {
+		check(client.CommitUncommittedOffsets(ctx))
+		client.Close()
 	}
 }
 
