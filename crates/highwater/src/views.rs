@@ -6,7 +6,7 @@
 mod cluster_status;
 mod configs;
 mod group;
-mod group_member;
+pub(crate) mod group_member;
 mod group_partition;
 mod group_stall;
 mod node;

@@ -391,6 +391,23 @@ fn uncommitted_records_of_a_killed_consumer_are_printed_by_another() {
 }
 
 #[test]
+fn a_member_is_removed_by_the_name_that_describe_shows() {
+    let (folder, node) = started();
+    node.stdout(&["topic", "create", "orders", "--partitions", "2"]);
+    let crashed = Consumer::start(&node, folder.path(), "crashed", &[]);
+    crashed.wait_until_it_says("reading orders-0, orders-1");
+    drop(crashed);
+    let described = node.stdout(&["group", "describe", "billing"]);
+    let row = described.lines().skip_while(|line| !line.starts_with("MEMBER")).nth(1).expect("a member");
+    let name = row.split(' ').next().expect("a name");
+    let remove = ["group", "remove-member", "billing", name];
+    assert_eq!(node.stdout(&remove), format!("removed member {name} from group billing\n"));
+    assert_eq!(json(&node, &["group", "describe", "billing"])["state"], "empty");
+    let again = node.run(&remove);
+    assert!(!again.status.success() && stderr(&again).contains("has no member"), "{}", stderr(&again));
+}
+
+#[test]
 fn a_consumer_reports_that_its_last_commit_failed() {
     let (folder, node) = started();
     node.stdout(&["topic", "create", "orders", "--partitions", "2"]);

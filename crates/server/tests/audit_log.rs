@@ -15,6 +15,7 @@ use highwater_kafka_wire::messages::delete_topics::{
 };
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
+use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use tracing_subscriber::filter::LevelFilter;
 
@@ -48,6 +49,9 @@ async fn every_protocol_logs_who_changed_what() {
         .delete_queue(v1::DeleteQueueRequest { name: "jobs".to_owned(), ..Default::default() })
         .await
         .expect("deleted");
+    let remove = v1::RemoveGroupMemberRequest { group: "billing".to_owned(), member: "biller-1".to_owned() };
+    let mut groups = GroupServiceClient::new(node.channel(ADMIN).await);
+    groups.remove_group_member(remove).await.expect_err("there is no such group");
 
     let mut kafka = KafkaClient::connect_as(&node, ADMIN).await;
     let invoices = CreatableTopic {
@@ -82,6 +86,7 @@ async fn every_protocol_logs_who_changed_what() {
         "SetUser",
         "create topic jobs",
         "delete topic jobs",
+        r#"remove member "biller-1" of group "billing""#,
         "create topic invoices",
         "delete topic invoices",
         "AlterClientQuotas",

@@ -1,5 +1,9 @@
 //! Tests `Read`, `Poll` and `Commit` with nothing but generated stubs.
 
+mod aborts;
+mod members;
+mod pages;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -214,6 +214,19 @@ def test_a_stuck_group_leads_to_its_transaction_which_can_be_aborted(console, no
         assert wait_for("the transaction is aborted", lambda: api.values(f"/topics/{name}/records")) == ["behind it"]
 
 
+@both_ways
+def test_a_crashed_member_can_be_removed(console, api, by):
+    group, token = f"deserted-{by}", ""
+    api.post("/topics", name=group, partitions=1)
+    for _ in range(2):
+        poll = {"topics": [group], "token": token, "instance_id": "biller-1"}
+        token = api.wait_for_success("POST", f"/groups/{group}/poll", json=poll)["token"]
+    console.open(f"/groups/{group}").shows("biller-1", card="Members")
+    console.press("Remove")
+    console.confirm(by)
+    assert api.get(f"/groups/{group}")["members"] == []
+
+
 def test_consumers_that_hang_or_crash_are_noticed_and_their_next_record_is_a_click_away(console, node, api, topic):
     name = topic.split("/")[-1]
     # More than fits into the pipe, which nobody reads.

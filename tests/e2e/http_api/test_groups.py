@@ -34,6 +34,16 @@ def test_the_next_member_continues_after_what_was_committed(api, topic):
     assert next_records(api, topic)["records"][0]["value"] == "c"
 
 
+def test_an_operator_removes_a_member_that_has_crashed(api, topic):
+    name = topic.split("/")[2]
+    api.write(topic, "a")
+    uncommitted = next_records(api, topic)["records"]
+    [member] = api.get(f"/groups/{name}")["members"]
+    api.call("DELETE", f"/groups/{name}/members/{member['member_id']}")
+    assert next_records(api, topic)["records"] == uncommitted
+    assert "has no member" in api.refusal(409, "DELETE", f"/groups/{name}/members/{member['member_id']}")
+
+
 def test_a_wrong_poll_says_what_is_wrong(api, topic):
     topics = [topic.split("/")[2]]
     token = api.post("/groups/wrong/poll", topics=topics)["token"]

@@ -25,6 +25,7 @@ pub mod internal {
 }
 
 pub use error_detail::ERROR_DOMAIN;
+pub use unary::EncodedFields;
 
 /// Metadata key. With the value "true", a node sends empty responses on a quiet `ProduceStream`, `CommitStream` or
 /// `ReceiveReplies`, so that proxies keep it open.

@@ -4,7 +4,7 @@
 //! for each of more than 70 methods, in the client and in the server. The generated code calls this module instead (see
 //! `tests/generated.rs`). The bytes on the wire are the same, and no message is copied more often.
 
-use bytes::{Buf as _, Bytes};
+use bytes::{Buf as _, BufMut as _, Bytes};
 use prost::Message;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::BoxFuture;
@@ -17,6 +17,17 @@ pub(crate) struct ErasedCodec;
 /// A message of any type, as the function that encodes it.
 type Outgoing = Box<dyn FnOnce(&mut EncodeBuf<'_>) + Send + Sync>;
 type Reply = BoxFuture<Response<Outgoing>, Status>;
+
+/// An extension of a unary response: further fields of its message, which are already encoded. They are sent first.
+#[derive(Debug, Clone, Default)]
+pub struct EncodedFields(pub Vec<Bytes>);
+
+impl EncodedFields {
+    /// Returns how many bytes they add to the message.
+    pub fn size_bytes(&self) -> usize {
+        self.0.iter().map(Bytes::len).sum()
+    }
+}
 
 /// The handler of any unary method.
 pub(crate) struct ErasedService(Box<dyn FnMut(Request<Bytes>) -> Reply + Send>);
@@ -31,7 +42,11 @@ impl ErasedService {
             let (metadata, extensions, message) = request.into_parts();
             let reply =
                 decode(message).map(|message| handler.call(Request::from_parts(metadata, extensions, message)));
-            Box::pin(async move { Ok(reply?.await?.map(erase)) })
+            Box::pin(async move {
+                let mut response = reply?.await?;
+                let encoded = response.extensions_mut().remove().unwrap_or_default();
+                Ok(response.map(|message| prepend(encoded, erase(message))))
+            })
         }))
     }
 }
@@ -49,6 +64,19 @@ pub(crate) fn erase(message: impl Message + 'static) -> Outgoing {
     Box::new(move |buffer| {
         buffer.reserve(message.encoded_len());
         message.encode_raw(buffer);
+    })
+}
+
+fn prepend(fields: EncodedFields, message: Outgoing) -> Outgoing {
+    /// Room for a usual message, so that the buffer does not grow and copy the fields again.
+    const MESSAGE_BYTES: usize = 4096;
+    if fields.0.is_empty() {
+        return message;
+    }
+    Box::new(move |buffer| {
+        buffer.reserve(fields.size_bytes() + MESSAGE_BYTES);
+        fields.0.iter().for_each(|part| buffer.put_slice(part));
+        message(buffer);
     })
 }
 

@@ -220,15 +220,41 @@ impl Admin {
     /// Returns an error if the cluster rejects the request or is unreachable.
     pub async fn delete_group(&self, group: &str) -> Result<(), ClientError> {
         let request = DeleteGroupRequest { group: group.to_owned() };
-        let sends = Mutex::new(0_u32);
         let call = |server: Server| {
-            *sends.lock() += 1;
             let request = request.clone();
             async move { server.groups().delete_group(request).await }
         };
-        match self.group_call(call).await {
-            // An earlier attempt, whose response was lost, may have deleted the group.
-            Err(error) if error.code() == Some(ErrorCode::UnknownGroup) && *sends.lock() > 1 => Ok(()),
+        self.removing_call(ErrorCode::UnknownGroup, call).await
+    }
+
+    /// Removes a member that has crashed, so that the others get its partitions at once. `member` is its member id or
+    /// its instance id. A member that still runs joins again. Fails with `UNKNOWN_MEMBER` if there is no such member.
+    ///
+    /// Not cancel-safe: if the future is dropped, the member may still be removed.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster rejects the request or is unreachable.
+    pub async fn remove_group_member(&self, group: &str, member: &str) -> Result<(), ClientError> {
+        let request = v1::RemoveGroupMemberRequest { group: group.to_owned(), member: member.to_owned() };
+        let call = |server: Server| {
+            let request = request.clone();
+            async move { server.groups().remove_group_member(request).await }
+        };
+        self.removing_call(ErrorCode::UnknownMember, call).await
+    }
+
+    /// `gone` is no error for a retry, because an earlier attempt, whose response was lost, may have succeeded.
+    async fn removing_call<T, F>(&self, gone: ErrorCode, call: impl Fn(Server) -> F) -> Result<(), ClientError>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let sends = Mutex::new(0_u32);
+        let counted = |server: Server| {
+            *sends.lock() += 1;
+            call(server)
+        };
+        match self.group_call(counted).await {
+            Err(error) if error.code() == Some(gone) && *sends.lock() > 1 => Ok(()),
             outcome => outcome.map(|_| ()),
         }
     }

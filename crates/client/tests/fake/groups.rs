@@ -377,6 +377,13 @@ impl GroupService for FakeNode {
             Ok(DeleteGroupResponse {})
         })
     }
+
+    async fn remove_group_member(
+        &self,
+        _: Request<RemoveGroupMemberRequest>,
+    ) -> Answer<RemoveGroupMemberResponse> {
+        Err(Status::unimplemented("only real nodes remove members"))
+    }
 }
 
 impl FakeNode {

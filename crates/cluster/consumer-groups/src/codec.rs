@@ -24,11 +24,12 @@ use crate::partition_set::PartitionSet;
 ///
 /// Data is written in the lowest version that supports its records. The output therefore stays identical to
 /// that of older builds until the cluster's feature level allows the new record types.
-const FORMAT_VERSION: u32 = 5;
+const FORMAT_VERSION: u32 = 6;
 
 /// Returns the lowest format version that supports all these records.
 fn version_of(records: &[wire::Record]) -> u32 {
     let version = |record: &wire::Record| match &record.change {
+        Some(wire::Change::Member(member)) if member.uses_transactions => 6,
         Some(wire::Change::Member(member)) if member.session_timeout_ms.is_some() => 5,
         Some(wire::Change::Ledger(_) | wire::Change::SharedTopicForgotten(_)) => 4,
         Some(wire::Change::Generation(_) | wire::Change::ClassicAssignment(_)) => 3,

@@ -159,6 +159,8 @@ pub struct MemberDescription {
     pub session_timeout: Option<Duration>,
     /// Further properties of a member that uses the classic protocol.
     pub classic: Option<ClassicMember>,
+    /// Whether the member has committed offsets in a transaction. Not noted for Kafka's clients.
+    pub uses_transactions: bool,
 }
 
 impl MemberDescription {

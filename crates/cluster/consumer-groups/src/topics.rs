@@ -61,6 +61,11 @@ pub trait TopicCatalog: Debug {
         true
     }
 
+    /// Returns true if every node in the cluster can store that a member uses transactions.
+    fn are_transactional_members_known(&self) -> bool {
+        true
+    }
+
     /// Returns whether a deleted topic can still be brought back. Consumer groups keep their offsets for that long.
     fn may_return(&self, _topic: TopicId) -> bool {
         false

@@ -421,9 +421,9 @@ fn records_of_several_decisions_may_be_joined() {
 
 #[test]
 fn records_of_a_newer_build_are_refused_by_their_version() {
-    // Field 1 is the format version. This build does not support version 6.
-    let error = decode_records(&[0x08, 6]).unwrap_err();
-    assert_eq!(error, GroupsError::UnknownVersion { what: "records", version: 6, newest: 5 });
+    // Field 1 is the format version. This build does not support version 7.
+    let error = decode_records(&[0x08, 7]).unwrap_err();
+    assert_eq!(error, GroupsError::UnknownVersion { what: "records", version: 7, newest: 6 });
     assert!(matches!(decode_records(&[]), Err(GroupsError::Malformed { .. })), "no version");
 }
 

@@ -96,6 +96,10 @@ impl FeatureLevel {
     pub const RABBITMQ_PARITY: Self = Self(20);
     /// Keyed topics. Older leaders would accept a key in any partition, and older nodes would add partitions.
     pub const KEYED_TOPICS: Self = Self(20);
+    /// Groups remember which members commit in transactions. Older nodes would reject the record.
+    pub const TRANSACTIONAL_MEMBERS: Self = Self(20);
+    /// Leaders encode the records for another node's `Poll`. Older ones would refuse the fetch.
+    pub const ENCODED_RECORDS: Self = Self(20);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every

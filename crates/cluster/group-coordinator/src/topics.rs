@@ -93,6 +93,10 @@ impl TopicCatalog for CatalogWithGroupTopics {
         self.catalog.are_large_groups_known()
     }
 
+    fn are_transactional_members_known(&self) -> bool {
+        self.catalog.are_transactional_members_known()
+    }
+
     fn starts_at_end(&self, group: &GroupName) -> bool {
         self.catalog.starts_at_end(group)
     }

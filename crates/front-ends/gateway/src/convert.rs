@@ -3,6 +3,7 @@
 //! checks.
 
 pub mod broker_error;
+pub(crate) mod encoded_records;
 pub mod node_report;
 pub mod record_format;
 pub mod topic_description;

@@ -126,4 +126,12 @@ impl GroupService for Api {
     ) -> Result<Response<v1::DeleteGroupResponse>, Status> {
         self.session(&request).delete_group(request.into_inner()).await.map(Response::new).map_err(status)
     }
+
+    async fn remove_group_member(
+        &self,
+        request: Request<v1::RemoveGroupMemberRequest>,
+    ) -> Result<Response<v1::RemoveGroupMemberResponse>, Status> {
+        let session = self.session(&request);
+        session.remove_group_member(request.into_inner()).await.map(Response::new).map_err(status)
+    }
 }

@@ -5,8 +5,8 @@ use highwater_gateway::BrokerError;
 use highwater_gateway::convert::broker_error::{shutting_down, status};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_listener::slow_readers::OutboundPermit;
-use highwater_proto::v1;
 use highwater_proto::v1::record_service_server::RecordService;
+use highwater_proto::{EncodedFields, v1};
 use tonic::{Request, Response, Status};
 
 use crate::Api;
@@ -30,19 +30,24 @@ impl RecordService for Api {
         let (session, connection) = (self.session(&request), ConnectionInfo::of(&request));
         let written = session.write(request.into_inner()).await.map_err(status)?;
         let is_short = written.offsets.len() <= UNCOUNTED_OFFSETS_MAX;
-        Ok(if is_short { Response::new(written) } else { self.counted_response(written, connection.as_ref()) })
+        if is_short {
+            return Ok(Response::new(written));
+        }
+        Ok(self.counted_response(written, EncodedFields::default(), connection.as_ref()))
     }
 
     async fn read(&self, request: Request<v1::ReadRequest>) -> Result<Response<v1::ReadResponse>, Status> {
         record_topic(&request.get_ref().topic);
         let (session, connection) = (self.session(&request), ConnectionInfo::of(&request));
-        self.respond_with_page(session.read(request.into_inner()), connection).await
+        let page = self.unless_stopping(session.read(request.into_inner())).await?;
+        Ok(self.counted_response(page, EncodedFields::default(), connection.as_ref()))
     }
 
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
         let (session, connection) = (self.session(&request), ConnectionInfo::of(&request));
         let host = connection.as_ref().and_then(|connection| connection.peer);
-        self.respond_with_page(session.poll_group(host, request.into_inner()), connection).await
+        let (page, records) = self.unless_stopping(session.poll_group(host, request.into_inner())).await?;
+        Ok(self.counted_response(page, records, connection.as_ref()))
     }
 
     async fn commit(
@@ -54,29 +59,31 @@ impl RecordService for Api {
 }
 
 impl Api {
-    /// Counts the response toward the outbound budget. A call that waits for records does not delay a shutdown.
-    async fn respond_with_page<T: prost::Message>(
-        &self,
-        call: BoxFuture<'_, Result<T, BrokerError>>,
-        connection: Option<ConnectionInfo>,
-    ) -> Result<Response<T>, Status> {
-        let page = tokio::select! {
+    /// A call that waits for records does not delay a shutdown.
+    async fn unless_stopping<T>(&self, call: BoxFuture<'_, Result<T, BrokerError>>) -> Result<T, Status> {
+        tokio::select! {
             biased;
-            page = call => page.map_err(status)?,
-            () = self.stopping.cancelled() => return Err(status(shutting_down())),
-        };
-        Ok(self.counted_response(page, connection.as_ref()))
+            page = call => page.map_err(status),
+            () = self.stopping.cancelled() => Err(status(shutting_down())),
+        }
     }
 
+    /// Counts the response toward the outbound budget.
     fn counted_response<T: prost::Message>(
         &self,
         message: T,
+        encoded: EncodedFields,
         connection: Option<&ConnectionInfo>,
     ) -> Response<T> {
         let outbound = OutboundPermits::default();
-        outbound.add(OutboundPermit::new(&self.outbound, message.encoded_len(), connection));
+        outbound.add(OutboundPermit::new(
+            &self.outbound,
+            message.encoded_len() + encoded.size_bytes(),
+            connection,
+        ));
         let mut response = Response::new(message);
         response.extensions_mut().insert(outbound);
+        response.extensions_mut().insert(encoded);
         response
     }
 }

@@ -14,8 +14,8 @@ pub(crate) async fn poll(caller: &Caller, mut request: v1::PollRequest) -> Resul
         request.max_message_bytes = u32::MAX;
     }
     let mut client = RecordServiceClient::new(caller.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-    let v1::PollResponse { records, token, lease_expired, errors, lost_records, owned_partitions } =
+    let v1::PollResponse { records, token, lease_expired, errors, lost_records, owned_partitions, held_back } =
         client.poll(request).await?.into_inner();
     let records = records.into_iter().map(record_to_json).collect();
-    Ok(v1::PolledPage { records, token, lease_expired, errors, lost_records, owned_partitions })
+    Ok(v1::PolledPage { records, token, lease_expired, errors, lost_records, owned_partitions, held_back })
 }

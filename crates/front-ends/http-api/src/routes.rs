@@ -95,6 +95,7 @@ pub(crate) static ROUTES: &[Route] = &[
     route("GET", "/v1/groups", "ListGroups", Query),
     route("GET", "/v1/groups/{group}", "DescribeGroup", Query),
     route("DELETE", "/v1/groups/{group}", "DeleteGroup", Query),
+    route("DELETE", "/v1/groups/{group}/members/{member}", "RemoveGroupMember", Query),
     route("POST", "/v1/groups/{group}/poll", "Poll", Json).by(own!(groups::poll -> PolledPage)),
     route("POST", "/v1/groups/{group}/commit", "Commit", Json),
     route("GET", "/v1/groups/{group}/offsets", "FetchOffsets", Query),

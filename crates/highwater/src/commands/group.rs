@@ -1,10 +1,11 @@
-//! `highwater group`: shows consumer groups and their lag, resets and deletes committed offsets, and deletes
-//! groups.
+//! `highwater group`: shows consumer groups and their lag, resets and deletes committed offsets, removes members,
+//! and deletes groups.
 
 mod delete_offsets;
 mod describe;
 mod lag;
 mod list;
+mod remove_member;
 mod reset;
 mod time_lag;
 
@@ -35,6 +36,13 @@ pub(crate) enum GroupCommand {
     Reset(reset::ResetArgs),
     /// Delete a group's committed offsets for a topic that no member reads
     DeleteOffsets(delete_offsets::DeleteOffsetsArgs),
+    /// Remove a member that has crashed, so that the others get its partitions at once
+    RemoveMember {
+        /// Name of the group
+        group: String,
+        /// The member as `group describe` shows it, or its whole id
+        member: String,
+    },
     /// Delete groups and their committed offsets. The groups must have no members
     Delete {
         /// Names of the groups
@@ -50,6 +58,9 @@ pub(crate) async fn run(command: GroupCommand, client: &Client, format: OutputFo
         GroupCommand::Lag(args) => lag::run(args, client, format).await,
         GroupCommand::Reset(args) => reset::run(args, client, format).await,
         GroupCommand::DeleteOffsets(args) => delete_offsets::run(args, client, format).await,
+        GroupCommand::RemoveMember { group, member } => {
+            remove_member::run(&group, &member, client, format).await
+        }
         GroupCommand::Delete { groups } => {
             let delete = async |group: &str| client.admin().delete_group(group).await;
             delete_by_name("group", "group", groups, format, delete).await

@@ -56,7 +56,7 @@ impl From<MemberDescription> for MemberView {
 
 /// Returns a short name for a member: its instance id if it has one, and otherwise the beginning of its
 /// member id. If that is ambiguous, returns the full member id.
-pub(super) fn member_name(id: &str, members: &[MemberView]) -> String {
+pub(crate) fn member_name(id: &str, members: &[MemberView]) -> String {
     if let Some(instance) =
         members.iter().find(|member| member.member_id == id).and_then(|member| member.instance_id.clone())
     {

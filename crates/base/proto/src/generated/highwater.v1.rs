@@ -9065,6 +9065,9 @@ pub struct GroupMember {
     /// Whether the member has left temporarily, for example to restart. Its partitions are reserved for it.
     #[prost(bool, tag = "10")]
     pub is_away: bool,
+    /// Whether the member has committed offsets in a transaction. Always false for Kafka's clients.
+    #[prost(bool, tag = "11")]
+    pub uses_transactions: bool,
 }
 /// State of a partition in a group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9119,6 +9122,19 @@ pub struct DeleteGroupRequest {
 /// The group has been deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteGroupResponse {}
+/// The member to remove.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveGroupMemberRequest {
+    /// Name of the group.
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    /// The member_id or the instance_id, as DescribeGroup shows them.
+    #[prost(string, tag = "2")]
+    pub member: ::prost::alloc::string::String,
+}
+/// The member has been removed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveGroupMemberResponse {}
 /// A message from the consumer.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GroupSessionRequest {
@@ -9930,6 +9946,35 @@ pub mod group_service_client {
                 .insert(GrpcMethod::new("highwater.v1.GroupService", "DeleteGroup"));
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Removes a member of any protocol, so that the others get its partitions at once. It is meant for a member that has
+        /// crashed: one that still runs loses its uncommitted progress, and joins again. Fails with UNKNOWN_MEMBER if the
+        /// group has no such member.
+        pub async fn remove_group_member(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RemoveGroupMemberRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveGroupMemberResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.GroupService/RemoveGroupMember",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.GroupService", "RemoveGroupMember"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
     }
 }
 /// Generated server implementations.
@@ -10108,6 +10153,16 @@ pub mod group_service_server {
             request: tonic::Request<super::DeleteGroupRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteGroupResponse>,
+            tonic::Status,
+        >;
+        /// Removes a member of any protocol, so that the others get its partitions at once. It is meant for a member that has
+        /// crashed: one that still runs loses its uncommitted progress, and joins again. Fails with UNKNOWN_MEMBER if the
+        /// group has no such member.
+        async fn remove_group_member(
+            &self,
+            request: tonic::Request<super::RemoveGroupMemberRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveGroupMemberResponse>,
             tonic::Status,
         >;
     }
@@ -10757,6 +10812,52 @@ pub mod group_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/highwater.v1.GroupService/RemoveGroupMember" => {
+                    #[allow(non_camel_case_types)]
+                    struct RemoveGroupMemberSvc<T: GroupService>(pub Arc<T>);
+                    impl<
+                        T: GroupService,
+                    > tonic::server::UnaryService<super::RemoveGroupMemberRequest>
+                    for RemoveGroupMemberSvc<T> {
+                        type Response = super::RemoveGroupMemberResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RemoveGroupMemberRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as GroupService>::remove_group_member(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RemoveGroupMemberSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -11076,6 +11177,9 @@ pub struct PolledPage {
     /// its partitions until its lease ends.
     #[prost(uint32, tag = "6")]
     pub owned_partitions: u32,
+    /// Number of offsets that cannot be read until an open transaction ends.
+    #[prost(uint64, tag = "7")]
+    pub held_back: u64,
 }
 /// A message for a queue.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -16025,13 +16129,17 @@ pub struct PollRequest {
     /// Name of the group.
     #[prost(string, tag = "1")]
     pub group: ::prost::alloc::string::String,
-    /// Topics to consume, at least one. They must exist.
+    /// Topics to consume, at least one. They must exist. If one is deleted, "errors" names it. If none is left, the call
+    /// fails with UNKNOWN_TOPIC_OR_PARTITION, and can be repeated once a topic is back.
     #[prost(string, repeated, tag = "2")]
     pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// From the previous response. Empty for a new member, whose first two responses have no records.
     #[prost(string, tag = "3")]
     pub token: ::prost::alloc::string::String,
-    /// Maximum number of records, up to 10000. 0 means 500.
+    /// Maximum number of records, up to 10000. With 0, it is 500 at first. A member that takes less than a quarter of a
+    /// second for them then gets more, up to 1 MB. With manual_commit, 0 means 500 records and 1 MB.
+    ///
+    /// A member whose lease has expired gets only as many records as it can process in half of its lease.
     #[prost(uint32, tag = "4")]
     pub max_records: u32,
     /// Maximum time to wait if there is no record yet, in milliseconds, up to 60000. Absent means 5000.
@@ -16055,6 +16163,11 @@ pub struct PollRequest {
     /// Human-readable name of the client. Shown in the description of the group.
     #[prost(string, tag = "10")]
     pub client_id: ::prost::alloc::string::String,
+    /// Name of a member that stays the same when its process restarts, and in all of its calls. A process that polls
+    /// without a token takes over the partitions of the member with this name at once. The earlier process then fails
+    /// with FENCED_INSTANCE, and must stop. Versions before 0.5 ignore the name.
+    #[prost(string, tag = "11")]
+    pub instance_id: ::prost::alloc::string::String,
 }
 /// Records for a member, in order within each partition.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -16081,6 +16194,10 @@ pub struct PollResponse {
     /// its partitions until its lease ends.
     #[prost(uint32, tag = "6")]
     pub owned_partitions: u32,
+    /// Number of offsets that cannot be read until an open transaction ends. A full response counts only the partitions
+    /// that the node has looked at.
+    #[prost(uint64, tag = "7")]
+    pub held_back: u64,
 }
 /// Records that a member has processed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16096,6 +16213,9 @@ pub struct CommitRequest {
     pub transaction: ::core::option::Option<TransactionHandle>,
     /// Whether the member then leaves, so that others get its partitions at once. If such a call with a transaction
     /// is repeated, it can fail with UNKNOWN_MEMBER. It is better to end the transaction, and then leave with "abandon".
+    ///
+    /// Without "transaction", a member with manual_commit leaves as with "abandon" if it has ever committed in a
+    /// transaction. It also does if its host has aborted a transaction on this node since the Poll.
     #[prost(bool, tag = "4")]
     pub leave: bool,
     /// With "leave": commits nothing, so that the next owner gets the records that are not committed yet.

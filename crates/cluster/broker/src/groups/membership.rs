@@ -56,6 +56,11 @@ impl ConsumerGroups {
         Err(BrokerError::new(ErrorCode::Unsupported, message))
     }
 
+    /// Returns whether every leader can encode the records for a `Poll`.
+    pub fn supports_encoded_records(&self) -> bool {
+        self.cluster.image().has_level(FeatureLevel::ENCODED_RECORDS)
+    }
+
     /// Keeps a member alive and notifies it of changes. Returns immediately if something has changed, or if the
     /// heartbeat reports owned partitions or a subscription. Otherwise, waits for a change or until `wait_max`
     /// has elapsed.

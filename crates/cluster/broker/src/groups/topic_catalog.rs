@@ -103,6 +103,10 @@ impl TopicCatalog for ImageCatalog {
         self.0.has_level(FeatureLevel::LARGE_GROUPS)
     }
 
+    fn are_transactional_members_known(&self) -> bool {
+        self.0.has_level(FeatureLevel::TRANSACTIONAL_MEMBERS)
+    }
+
     fn starts_at_end(&self, group: &GroupName) -> bool {
         self.0.settings().of_group(group.as_str(), SHARE_AUTO_OFFSET_RESET) == Some("latest")
     }

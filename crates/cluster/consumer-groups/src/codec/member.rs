@@ -29,6 +29,7 @@ pub(super) fn write_description(description: &MemberDescription) -> wire::Member
         rebalance_timeout_ms: milliseconds(description.rebalance_timeout),
         classic: description.classic.as_ref().map(classic::write_member),
         session_timeout_ms: description.session_timeout.map(milliseconds),
+        uses_transactions: description.uses_transactions,
     }
 }
 
@@ -53,6 +54,7 @@ pub(super) fn read_description(reader: Reader, member: wire::Member) -> Result<M
         rebalance_timeout: Duration::from_millis(member.rebalance_timeout_ms),
         session_timeout: member.session_timeout_ms.map(Duration::from_millis),
         classic: member.classic.map(classic::read_member),
+        uses_transactions: member.uses_transactions,
     })
 }
 

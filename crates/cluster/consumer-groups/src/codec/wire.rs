@@ -301,6 +301,9 @@ pub(super) struct Member {
     /// Requires format version 5.
     #[prost(uint64, optional, tag = "9")]
     pub(super) session_timeout_ms: Option<u64>,
+    /// Requires format version 6.
+    #[prost(bool, tag = "10")]
+    pub(super) uses_transactions: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -10,7 +10,7 @@ use crate::current_assignment::MemberState;
 use crate::error::GroupsError;
 use crate::group::Group;
 use crate::ids::{Epoch, GroupName, InstanceId, MemberId};
-use crate::record::{CommittedOffset, GroupChange, GroupKind};
+use crate::record::{CommittedOffset, GroupChange, GroupKind, MemberDescription};
 use crate::request::{CommitRequest, Committer, OffsetCommit};
 
 /// One result per offset, in request order.
@@ -37,7 +37,22 @@ impl DecisionBuilder<'_> {
             checked => checked?,
         }
         self.ensure_group(name)?;
+        if let Committer::Member { member, .. } = committer {
+            self.note_transactional_member(name, member);
+        }
         Ok(request.offsets.iter().map(|commit| self.check_offset(name, committer, commit)).collect())
+    }
+
+    fn note_transactional_member(&mut self, group: &GroupName, member: &MemberId) {
+        let Ok(found) = self.member(group, member) else { return };
+        let before = &found.description;
+        if !before.uses_transactions
+            && before.classic.is_none()
+            && self.topics.are_transactional_members_known()
+        {
+            let description = MemberDescription { uses_transactions: true, ..before.clone() };
+            self.log(group, GroupChange::Member(description));
+        }
     }
 
     /// Does not check the topic, because a new coordinator may not know it yet. The limits were checked before.

@@ -111,11 +111,15 @@ impl DecisionBuilder<'_> {
         let id = description.member.clone();
         let before = self.member(group, &id)?;
         let session_timeout = self.next_session_timeout(group, &before.description);
+        let uses_transactions = before.description.uses_transactions;
         let mut from = before.current.clone();
         if from.state == MemberState::Away {
             from.revision = from.revision.next();
         }
-        self.update_description(group, MemberDescription { session_timeout, ..description })?;
+        self.update_description(
+            group,
+            MemberDescription { session_timeout, uses_transactions, ..description },
+        )?;
         self.advance(group, &id, &from, None);
         Ok(())
     }
@@ -258,5 +262,6 @@ fn describe(request: &JoinRequest) -> Result<MemberDescription, GroupsError> {
         rebalance_timeout: std::time::Duration::from_millis(requested as u64),
         session_timeout: None,
         classic: None,
+        uses_transactions: false,
     })
 }

@@ -18,6 +18,7 @@ use highwater_types::{ErrorCode, Offset, PartitionIndex, limits};
 use self::large_records::fetch_around;
 use super::authorize::Authorize as _;
 use crate::convert::broker_error::detail;
+use crate::convert::encoded_records::{ENCODED_FORMAT, Encoder};
 use crate::convert::record_format::{self, RecordFormat};
 use crate::convert::{self};
 use crate::forward::{
@@ -235,7 +236,8 @@ async fn serve_locally(
     broker: &Broker,
     request: v1::FetchRequest,
 ) -> Result<(v1::FetchResponse, usize), BrokerError> {
-    let format = RecordFormat::parse(request.format)?;
+    let is_encoded = request.format == ENCODED_FORMAT;
+    let format = if is_encoded { RecordFormat::Records } else { RecordFormat::parse(request.format)? };
     let asked: Vec<_> = request.partitions.iter().map(|p| (p.topic.clone(), p.partition, p.offset)).collect();
     let mut fetch = parse(request)?;
     let max_bytes = format.limit(fetch.max_bytes);
@@ -246,24 +248,31 @@ async fn serve_locally(
         stored_bytes += fetched.size_bytes();
         converts |= format.converts(fetched);
     }
-    let cache = broker.partitions().batch_cache().clone();
-    let render = move |max_bytes| render_all(&cache, format, asked, outcomes, max_bytes);
+    let renderer = Renderer { cache: broker.partitions().batch_cache().clone(), format, is_encoded };
+    let render = move |max_bytes| render_all(&renderer, asked, outcomes, max_bytes);
     if !converts {
         return Ok(render(max_bytes));
     }
     Ok(format.convert_within(broker.partitions().outbound(), stored_bytes, max_bytes, render).await)
 }
 
+/// Converts what this node has read to the format of a request.
+struct Renderer {
+    cache: BatchCache,
+    format: RecordFormat,
+    /// Whether the request has [`ENCODED_FORMAT`]. The limits are those of single records.
+    is_encoded: bool,
+}
+
 /// `asked` contains the topic, the partition and the offset of each outcome.
 fn render_all(
-    cache: &BatchCache,
-    format: RecordFormat,
+    renderer: &Renderer,
     asked: Vec<(String, u32, i64)>,
     outcomes: Vec<FetchOutcome>,
     mut bytes_left: usize,
 ) -> (v1::FetchResponse, usize) {
     let mut results = Vec::with_capacity(outcomes.len());
-    let mut bytes = 0;
+    let (format, mut bytes) = (renderer.format, 0);
     for ((topic, partition, offset), mut outcome) in asked.into_iter().zip(outcomes) {
         // Each further partition would otherwise decompress a whole batch for one record.
         if bytes_left == 0
@@ -273,7 +282,7 @@ fn render_all(
             fetched.batches.clear();
             fetched.next_offset = Offset(offset);
         }
-        let (mut result, size) = render(cache, format, topic, partition, Offset(offset), outcome, bytes_left);
+        let (mut result, size) = render(renderer, topic, partition, Offset(offset), outcome, bytes_left);
         // Only the first record of the response may exceed the limit.
         if format == RecordFormat::Records && bytes > 0 && size > bytes_left {
             withhold(&mut result, offset);
@@ -312,8 +321,7 @@ fn parse(request: v1::FetchRequest) -> Result<Fetch, BrokerError> {
 }
 
 fn render(
-    cache: &BatchCache,
-    format: RecordFormat,
+    Renderer { cache, format, is_encoded }: &Renderer,
     topic: String,
     partition: u32,
     offset: Offset,
@@ -321,7 +329,14 @@ fn render(
     max_bytes: usize,
 ) -> (v1::FetchResult, usize) {
     use v1::fetch_result::Result as Outcome;
-    let rendered = outcome.result.and_then(|fetched| format.render(cache, fetched, offset, max_bytes));
+    let rendered = outcome.result.and_then(|fetched| {
+        if !*is_encoded {
+            return format.render(cache, fetched, offset, max_bytes);
+        }
+        // Small records grow, because each gets its whole offset, its time and the name of its topic.
+        let encoder = Encoder::new(&topic, partition, max_bytes.min(fetched.size_bytes() * 2));
+        record_format::decode(cache, fetched, offset, max_bytes, encoder)
+    });
     let (result, bytes) = match rendered {
         Ok((data, bytes)) => (Outcome::Data(data), bytes),
         Err(error) => {

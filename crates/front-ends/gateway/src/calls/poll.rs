@@ -9,6 +9,8 @@
 
 mod member;
 mod owned_partitions;
+mod pace;
+mod recent_aborts;
 mod token;
 
 use std::net::SocketAddr;
@@ -17,16 +19,17 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, try_join};
 use highwater_broker::{BrokerError, StartAt};
 use highwater_consumer_groups::MemberId;
-use highwater_proto::v1;
+use highwater_proto::{EncodedFields, v1};
 use highwater_types::mutant;
 use prost::Message as _;
 use tokio::time::Instant;
 
 use self::member::{Interruption, LEASE_SLACK_MS, Member, is_fenced};
 use self::owned_partitions::{OwnedPartitions, is_lasting};
+pub(crate) use self::recent_aborts::RecentAborts;
 use self::token::Token;
 use super::authorize::Authorize as _;
-use super::groups::convert::{group, subscription};
+use super::groups::convert::{group, instance, subscription};
 use super::read::{Page, PageOptions, wait_time};
 use super::subscribe::position;
 use crate::{MessageLimit, Session};
@@ -34,6 +37,9 @@ use crate::{MessageLimit, Session};
 const WAIT_MS_DEFAULT: u32 = 5000;
 /// The tag and the value of `lost_records`.
 const COUNT_BYTES: usize = 11;
+
+/// A response, and records that belong in front of its own.
+type Polled = (v1::PollResponse, EncodedFields);
 
 /// One execution of a `Poll`.
 struct Poll<'a> {
@@ -46,16 +52,17 @@ struct Poll<'a> {
 }
 
 impl Session {
-    /// Consumes as a member of a group. `host` is the caller's address. The caller must count the response toward the
-    /// outbound budget. If the future is dropped, the same request can be repeated.
+    /// Consumes as a member of a group. `host` is the caller's address. The caller must send both parts of the result
+    /// as one message, and count it toward the outbound budget. If the future is dropped, the request can be repeated.
     pub fn poll_group(
         &self,
         host: Option<SocketAddr>,
         mut request: v1::PollRequest,
-    ) -> BoxFuture<'_, Result<v1::PollResponse, BrokerError>> {
+    ) -> BoxFuture<'_, Result<Polled, BrokerError>> {
         Box::pin(async move {
             request.authorize(self)?;
             group(&request.group)?;
+            instance(&request.instance_id)?;
             let topics = subscription(std::mem::take(&mut request.topics))?;
             request.topics = topics.names().map(|name| name.as_str().to_owned()).collect();
             let poll = Poll {
@@ -65,12 +72,7 @@ impl Session {
                 waits_until: Instant::now() + wait_time(request.wait_ms.unwrap_or(WAIT_MS_DEFAULT))?,
                 limit: MessageLimit::of(request.max_message_bytes),
             };
-            match poll.execute(host).await {
-                Err(error) if is_fenced(&error) => {
-                    Ok(v1::PollResponse { lease_expired: true, ..poll.new_member()? })
-                }
-                outcome => outcome,
-            }
+            poll.execute(host).await
         })
     }
 
@@ -93,7 +95,11 @@ impl Session {
                 return Err(BrokerError::invalid_request("'abandon' needs 'leave', and no transaction"));
             }
             let member = Member::new(self, &token)?;
-            let offsets = if request.abandon { Vec::new() } else { token.uncommitted() };
+            let mut offsets = if request.abandon { Vec::new() } else { token.uncommitted() };
+            // Its transaction has either committed these offsets, or was aborted, and the records must come again.
+            if request.leave && !is_in_transaction && !offsets.is_empty() && member.uses_transactions().await? {
+                offsets.clear();
+            }
             if let Err(error) = member.commit(offsets, request.transaction).await {
                 // In a transaction, another member's commit of the same records must not pass for this one's.
                 let may_have_left = is_fenced(&error) && request.leave && !is_in_transaction;
@@ -110,23 +116,30 @@ impl Session {
 }
 
 impl Poll<'_> {
-    async fn execute(&self, host: Option<SocketAddr>) -> Result<v1::PollResponse, BrokerError> {
+    async fn execute(&self, host: Option<SocketAddr>) -> Result<Polled, BrokerError> {
         if self.request.token.is_empty() {
             self.session.broker.groups().check_own_session_timeouts()?;
             self.check_topics().await?;
-            return self.new_member();
+            return self.respond(self.new_member()?, Page::default());
         }
         let mut token = Token::parse(&self.request.token, &self.request.group)?;
         token.check_settings(self.request)?;
+        token.pace.note_return(self.session.broker.clock().now(), token.lease_ms);
         if token.subscribe(&self.request.topics) {
             self.check_topics().await?;
         }
         let member = Member::new(self.session, &token)?;
-        if token.epoch.is_some() {
-            return self.consume(&member).await;
+        let outcome = match token.epoch {
+            Some(_) => self.consume(&member).await,
+            None => member
+                .join(host, self.request)
+                .await
+                .and_then(|joined| self.respond(token.successor().reassigned(joined), Page::default())),
+        };
+        match outcome {
+            Err(error) if is_fenced(&error) => self.replace(&member).await,
+            outcome => outcome,
         }
-        let joined = member.join(host, self.request).await?;
-        self.respond(&token.successor().reassigned(joined), Page::default())
     }
 
     async fn check_topics(&self) -> Result<(), BrokerError> {
@@ -136,18 +149,42 @@ impl Poll<'_> {
         Ok(())
     }
 
-    /// Joins nothing, because nobody could use or remove the member if this response were lost.
-    fn new_member(&self) -> Result<v1::PollResponse, BrokerError> {
-        let id = MemberId::draw(&**self.session.broker.random());
-        self.respond(&Token::new(&id, self.request)?, Page::default())
+    /// Returns an error for each subscribed topic that no longer exists.
+    async fn deleted_topics(&self) -> Vec<BrokerError> {
+        let (cluster, topics) = (self.session.broker.cluster(), &self.request.topics);
+        let missing = || topics.iter().filter_map(|topic| cluster.partitions_of(topic).err());
+        // The call would fail, so this node must be sure that its metadata is not just behind.
+        if missing().count() == topics.len() {
+            let _ = self.check_topics().await;
+        }
+        missing().collect()
     }
 
-    async fn consume(&self, member: &Member<'_>) -> Result<v1::PollResponse, BrokerError> {
+    /// Joins nothing, because nobody could use or remove the member if this response were lost.
+    fn new_member(&self) -> Result<Token, BrokerError> {
+        Token::new(&MemberId::draw(&**self.session.broker.random()), self.request)
+    }
+
+    /// Returns a new member for one that has lost its partitions.
+    async fn replace(&self, fenced: &Member<'_>) -> Result<Polled, BrokerError> {
+        fenced.check_not_replaced(&self.request.instance_id).await?;
+        let mut next = self.new_member()?;
+        (next.pace, next.predecessor) = (fenced.token.pace, fenced.token.member_id.clone());
+        next.pace.note_expiry(self.session.broker.clock().now(), next.lease_ms);
+        let (response, encoded) = self.respond(next, Page::default())?;
+        Ok((v1::PollResponse { lease_expired: true, ..response }, encoded))
+    }
+
+    async fn consume(&self, member: &Member<'_>) -> Result<Polled, BrokerError> {
         let (began, token) = (Instant::now(), member.token);
+        let mut deleted = self.deleted_topics().await;
+        let has_topic = deleted.len() < self.request.topics.len();
         let mut owned = OwnedPartitions::new(member, &self.request.topics, self.start);
-        let options = self.page_options(&owned.next)?;
+        let size = token.pace.page_size(self.request.max_records, token.is_manual, token.record_bytes);
+        let options = PageOptions { records_max: size.records, ..self.page_options(&owned.next)? };
         let processed = if token.is_manual { Vec::new() } else { token.uncommitted() };
-        let reading = self.read_while_assigned(member, &mut owned, &options);
+        let waits_until = if has_topic { self.waits_until } else { began };
+        let reading = self.read_while_assigned(member, &mut owned, &options, size.bytes, waits_until);
         let ((), (mut page, mut change)) = try_join(member.commit(processed, None), reading).await?;
         // After the commit, which would undo a rewind.
         let lost_records = owned.move_into_logs(&mut page).await?;
@@ -156,18 +193,20 @@ impl Poll<'_> {
             change = Interruption::split(member.renew().await)?.1.or(change);
         }
         if let Some(membership) = change {
-            return self.respond(&token.successor().reassigned(membership), Page::default());
+            return self.respond(token.successor().reassigned(membership), Page::default());
         }
         if mutant!(PollCommitsAhead) {
             member.commit(owned.next.uncommitted(), None).await?;
         }
         // A client that ignores `errors` would otherwise wait forever.
-        if !page.has_advanced
-            && let Some(error) = page.errors.iter().find(|error| is_lasting(error))
-        {
+        let lasting =
+            if has_topic { page.errors.iter().find(|error| is_lasting(error)) } else { deleted.first() };
+        if let Some(error) = lasting.filter(|_| !page.has_advanced) {
             return Err(error.clone());
         }
-        Ok(v1::PollResponse { lost_records, ..self.respond(&owned.next, page)? })
+        page.errors.append(&mut deleted);
+        let (response, encoded) = self.respond(owned.next, page)?;
+        Ok((v1::PollResponse { lost_records, ..response }, encoded))
     }
 
     /// Returns a page, or an empty one and the member's new state.
@@ -176,11 +215,13 @@ impl Poll<'_> {
         member: &Member<'_>,
         owned: &mut OwnedPartitions<'_>,
         options: &PageOptions,
+        bytes_wanted: Option<usize>,
+        waits_until: Instant,
     ) -> Result<(Page, Option<v1::GroupMembership>), BrokerError> {
         let reading = async {
             tokio::select! {
                 biased;
-                page = owned.read(options, self.waits_until) => page.map_err(Interruption::Failed),
+                page = owned.read(options, bytes_wanted, waits_until) => page.map_err(Interruption::Failed),
                 interruption = member.watch() => Err(interruption),
             }
         };
@@ -192,17 +233,20 @@ impl Poll<'_> {
         self.limit.page_options(self.request.max_records, token.response_bytes_max())
     }
 
-    fn respond(&self, next: &Token, page: Page) -> Result<v1::PollResponse, BrokerError> {
+    fn respond(&self, mut next: Token, page: Page) -> Result<Polled, BrokerError> {
         // A new assignment can make the token too large for the client.
-        self.page_options(next)?;
+        self.page_options(&next)?;
+        next.pace.note_response(self.session.broker.clock().now(), page.count);
         let mut response = v1::PollResponse {
             records: page.records,
             token: next.to_text()?,
             owned_partitions: next.owned.len().try_into().unwrap_or(u32::MAX),
+            held_back: page.held_back,
             ..Default::default()
         };
-        response.errors = self.limit.errors_that_fit(page.errors, || response.encoded_len() + COUNT_BYTES);
-        Ok(response)
+        let bytes = || response.encoded_len() + page.encoded.size_bytes() + COUNT_BYTES;
+        response.errors = self.limit.errors_that_fit(page.errors, bytes);
+        Ok((response, page.encoded))
     }
 }
 

@@ -29,7 +29,7 @@ use crate::{MessageLimit, Session, to};
 
 /// Most records in a page.
 pub const PAGE_RECORDS_MAX: u32 = 10_000;
-const PAGE_RECORDS_DEFAULT: u32 = 500;
+pub(super) const PAGE_RECORDS_DEFAULT: u32 = 500;
 /// Proxies usually give up on a silent request after a minute.
 const WAIT_MS_MAX: u32 = 60_000;
 /// Outlasts an election. gRPC's own retry policy gives up sooner.

@@ -102,7 +102,7 @@ impl RecordFormat {
                 let bytes = fetched.size_bytes();
                 Ok((super::batches(fetched), bytes))
             }
-            Self::Records => decode(cache, fetched, from, max_bytes).map_err(damaged),
+            Self::Records => decode(cache, fetched, from, max_bytes, Vec::<v1::Record>::new()),
         }
     }
 }
@@ -147,37 +147,65 @@ fn split_at_gaps(mut fetched: Fetched, from: Offset, max_bytes: usize) -> Result
     Ok(fetched)
 }
 
+/// Collects decoded records for a response.
+pub(crate) trait Output {
+    /// Adds a record and returns its size, unless that exceeds `room`.
+    fn push(&mut self, record: Record, room: usize) -> Option<usize>;
+    /// Keeps the last `count` records from holding their batch in memory.
+    fn detach_last(&mut self, count: usize);
+    /// Returns the records, without any offsets.
+    fn finish(self) -> v1::RecordData;
+}
+
+impl Output for Vec<v1::Record> {
+    fn push(&mut self, record: Record, room: usize) -> Option<usize> {
+        let record = structured(record);
+        let size = Some(record.encoded_len() + FIELD_OVERHEAD_BYTES).filter(|size| *size <= room)?;
+        Vec::push(self, record);
+        Some(size)
+    }
+
+    fn detach_last(&mut self, count: usize) {
+        self.iter_mut().rev().take(count).for_each(detach);
+    }
+
+    fn finish(self) -> v1::RecordData {
+        v1::RecordData { records: self, ..Default::default() }
+    }
+}
+
 /// Decodes records, starting at offset `from`: as many as fit into `max_bytes`, but at least one.
-fn decode(
+pub(crate) fn decode(
     cache: &BatchCache,
     mut fetched: Fetched,
     from: Offset,
     max_bytes: usize,
-) -> Result<(v1::RecordData, usize), RecordsError> {
-    let (mut records, mut bytes, mut left_at) = (Vec::new(), 0, None);
+    mut output: impl Output,
+) -> Result<(v1::RecordData, usize), BrokerError> {
+    let (mut bytes, mut left_at) = (0, None);
     for batch in std::mem::take(&mut fetched.batches).into_iter().flat_map(split_compacted_batches) {
-        let batch = batch?;
+        let batch = batch.map_err(damaged)?;
         // Only the first batch can be left over from this reader's last page.
-        let version = fetched.version.filter(|_| records.is_empty());
+        let version = fetched.version.filter(|_| bytes == 0);
         let kept = version.and_then(|version| cache.find(version, batch.base_offset()));
         let is_resumed = kept.is_some() || from > batch.base_offset();
         let indexed = match kept.filter(|kept| kept.batch().header() == batch.header()) {
             Some(kept) => kept,
-            None => Arc::new(index(&batch)?),
+            None => Arc::new(index(&batch).map_err(damaged)?),
         };
-        let (records_before, bytes_before) = (records.len(), bytes);
+        let (mut count, bytes_before) = (0, bytes);
         for record in indexed.starting_at(from) {
-            let record = structured(record?);
-            let size = record.encoded_len() + FIELD_OVERHEAD_BYTES;
-            if !records.is_empty() && bytes + size > max_bytes {
-                left_at = Some(Offset(record.offset()));
+            let record = record.map_err(damaged)?;
+            let (offset, room) =
+                (record.offset, if bytes == 0 { usize::MAX } else { max_bytes.saturating_sub(bytes) });
+            let Some(size) = output.push(record, room) else {
+                left_at = Some(offset);
                 break;
-            }
-            bytes += size;
-            records.push(record);
+            };
+            (count, bytes) = (count + 1, bytes + size);
         }
         if indexed.memory_bytes() / PINNED_PER_DECODED_BYTE_MAX > bytes - bytes_before {
-            records[records_before..].iter_mut().for_each(detach);
+            output.detach_last(count);
         }
         if let Some(version) = fetched.version.filter(|_| is_resumed || left_at.is_some()) {
             cache.keep(version, indexed, left_at.unwrap_or(batch.next_offset()));
@@ -187,14 +215,13 @@ fn decode(
         }
     }
     let data = v1::RecordData {
-        batches: Vec::new(),
-        records,
         next_offset: left_at.unwrap_or(fetched.next_offset).0,
         high_watermark: fetched.readable_end().0,
         held_back: fetched.held_back(),
         log_start_offset: fetched.log_start.0,
         high_watermark_is_exact: fetched.high_watermark_is_exact,
         leader_epoch: super::write_epoch(fetched.leader_epoch),
+        ..output.finish()
     };
     Ok((data, bytes))
 }

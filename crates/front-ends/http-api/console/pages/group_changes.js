@@ -35,6 +35,16 @@ export const deleteGroup = ({ group, partitions }) => ({
   next: () => href(["groups"]),
 });
 
+/** @param {string} group @param {Api.GroupMember} member @returns {Change} */
+export const removeMember = (group, { member_id, instance_id }) => ({
+  title: "Remove member",
+  effect: `The other members get the partitions of ${instance_id || member_id} at once. ` +
+    "If it still runs, it joins again, and the records that it has not committed are processed twice.",
+  isDestructive: true,
+  command: () => command("group remove-member", [group, member_id]),
+  run: () => api.send("DELETE", ["groups", group, "members", member_id]).then(() => "Removed the member."),
+});
+
 /** @param {string} group @param {string[]} topics @returns {Change} */
 export function resetOffsets(group, topics) {
   /** @type {Step[]} */

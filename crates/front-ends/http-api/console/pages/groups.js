@@ -8,7 +8,7 @@ import { ago, compact, count, sum, word } from "../format.js";
 import {
   badge, card, figures, filter, firstSteps, gaps, heading, link, pager, table, unlessUnknown,
 } from "../widgets.js";
-import { deleteGroup, resetOffsets } from "./group_changes.js";
+import { deleteGroup, removeMember, resetOffsets } from "./group_changes.js";
 import { diagnose, nameOf, nextRecord } from "./group_diagnosis.js";
 
 /** @type {import("../main.js").Page} */
@@ -51,7 +51,7 @@ export async function groupPage({ name }) {
     }),
     charts(chart("Lag", history, compact, { records: "METRIC_LAG" })),
     partitionCard(partitions, group.members),
-    memberCard(group.members),
+    memberCard(group, may.has("DeleteGroup")),
   ];
 }
 
@@ -69,13 +69,14 @@ function partitionCard(partitions, members) {
   ]));
 }
 
-/** @param {Api.GroupMember[]} members */
-function memberCard(members) {
+/** @param {Api.DescribeGroupResponse} described @param {boolean} mayRemove */
+function memberCard({ group, members }, mayRemove) {
   return card("Members", table(members, [
     ["Client", (member) => [nameOf(member), " ", member.is_away && badge("warn", "away")]],
     ["Host", ({ client_host }) => client_host],
     ["Member id", ({ instance_id, member_id }) => h("code", {}, instance_id || member_id)],
     ["Partitions", ({ assignment }) => assignment?.topics.flatMap((topic) => topic.partitions).length, "number"],
+    ["", (member) => mayRemove && action("Remove", () => removeMember(group, member), "small danger"), "number"],
   ]));
 }
 

@@ -160,6 +160,7 @@ impl DecisionBuilder<'_> {
             rebalance_timeout: whole_milliseconds(rebalance_timeout),
             session_timeout: None,
             classic: Some(classic),
+            uses_transactions: false,
         })
     }
 

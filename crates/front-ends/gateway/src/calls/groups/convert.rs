@@ -23,7 +23,7 @@ pub(super) fn member(id: &str) -> Result<MemberId, BrokerError> {
 }
 
 /// Converts the instance id of a member. The id is empty for dynamic members.
-pub(super) fn instance(id: &str) -> Result<Option<InstanceId>, BrokerError> {
+pub(crate) fn instance(id: &str) -> Result<Option<InstanceId>, BrokerError> {
     match id {
         "" => Ok(None),
         id => Ok(Some(InstanceId::new(id)?)),

@@ -100,6 +100,7 @@ impl Session {
             giving_up: assignment(&mut current.revoking.keys().copied()),
             target: assignment(&mut target.iter()),
             is_away: current.state == MemberState::Away,
+            uses_transactions: description.uses_transactions,
         }
     }
 

@@ -1,20 +1,23 @@
-//! `JoinGroup`, `Heartbeat` and `LeaveGroup`.
+//! `JoinGroup`, `Heartbeat`, `LeaveGroup` and `RemoveGroupMember`.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, Heartbeat};
-use highwater_consumer_groups::{Epoch, HeartbeatRequest, JoinRequest, Leave, LeaveRequest, Revision};
+use highwater_consumer_groups::classic::{ClassicLeave, LeavingMember};
+use highwater_consumer_groups::{
+    Epoch, HeartbeatRequest, InstanceId, JoinRequest, Leave, LeaveRequest, Revision,
+};
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
 use highwater_types::dynamic_settings::CONSUMER_SESSION_TIMEOUT;
 
 use super::{Client, convert};
-use crate::Session;
 use crate::calls::authorize::Authorize as _;
 use crate::convert::broker_error::hint;
 use crate::forward::{CallKind, Origin};
+use crate::{Session, to};
 
 /// A member that crashes blocks its partitions for this long.
 const SESSION_TIMEOUT_MS_MAX: u32 = 24 * 60 * 60 * 1000;
@@ -102,6 +105,44 @@ impl Session {
             }
             self.broker.groups().leave(leave).await?;
             Ok(v1::LeaveGroupResponse {})
+        })
+    }
+
+    /// Removes a member of any protocol for an operator.
+    pub fn remove_group_member(
+        &self,
+        request: v1::RemoveGroupMemberRequest,
+    ) -> BoxFuture<'_, Result<v1::RemoveGroupMemberResponse, BrokerError>> {
+        Box::pin(async move {
+            // The usual check would write to the audit log that the group is deleted.
+            if !self.rights.may(to::DeleteGroup, &request.group) {
+                self.rights.require(to::DeleteGroup, &request.group)?;
+            }
+            let (group, member) = (convert::group(&request.group)?, convert::member(&request.member)?);
+            self.rights
+                .log_change(&format_args!("remove member {:?} of group {:?}", request.member, request.group));
+            if let Some(coordinator) = self.remote_coordinator(&group).await? {
+                let call =
+                    |mut client: Client, request| async move { client.remove_group_member(request).await };
+                return self
+                    .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
+                    .await;
+            }
+            // Kafka's request to leave also serves for members of the newer protocol.
+            for leaving in [
+                LeavingMember::Member(member, None),
+                LeavingMember::Instance(InstanceId::new(&request.member)?),
+            ] {
+                let leave = ClassicLeave { group: group.clone(), members: vec![leaving] };
+                if self.broker.groups().leave_classic(leave).await?.iter().all(Result::is_ok) {
+                    return Ok(v1::RemoveGroupMemberResponse {});
+                }
+            }
+            let message = format!(
+                "group '{group}' has no member with the id or instance id '{}'; `highwater group describe` lists them",
+                request.member
+            );
+            Err(BrokerError::new(ErrorCode::UnknownMember, message))
         })
     }
 }

@@ -24,6 +24,8 @@ pub(super) const LEASE_SLACK_MS: u32 = 1000;
 const WATCH_PAUSE: Duration = Duration::from_millis(50);
 /// The coordinator lowers this to half of a short lease.
 const WATCH_WAIT_MS: u32 = 3000;
+/// The earlier process can join once more before it notices that it has been replaced.
+const TAKEOVERS_MAX: u32 = 3;
 
 /// Acts as the member in a token.
 pub(super) struct Member<'a> {
@@ -60,7 +62,65 @@ impl<'a> Member<'a> {
         Ok(Self { session, token, group: GroupName::new(&token.group)? })
     }
 
+    /// A process that has just started takes its instance id from whoever has it. One whose lease has expired takes it
+    /// only from itself, so two processes never take turns.
     pub(super) async fn join(
+        &self,
+        host: Option<SocketAddr>,
+        poll: &v1::PollRequest,
+    ) -> Result<v1::GroupMembership, BrokerError> {
+        for _ in 0..TAKEOVERS_MAX {
+            match self.try_join(host, poll).await {
+                Err(error) if error.code == ErrorCode::InstanceInUse => {}
+                outcome => return outcome,
+            }
+            let Some(holder) = self.holder_of(&poll.instance_id).await? else { continue };
+            if !self.token.predecessor.is_empty() && holder.member_id != self.token.predecessor {
+                return Err(replaced_by(&holder));
+            }
+            // The group keeps the partitions for the next join with this instance id.
+            let (group, member_id) = (self.token.group.clone(), holder.member_id);
+            self.ask(v1::LeaveGroupRequest { group, member_id, for_a_while: true }, Session::leave_group)
+                .await?;
+        }
+        self.try_join(host, poll).await
+    }
+
+    /// Fails if another member has this member's instance id.
+    pub(super) async fn check_not_replaced(&self, instance_id: &str) -> Result<(), BrokerError> {
+        match self.holder_of(instance_id).await? {
+            Some(holder) if holder.member_id != self.token.member_id => Err(replaced_by(&holder)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns whether only a transaction may commit the member's records, as far as the cluster can tell.
+    pub(super) async fn uses_transactions(&self) -> Result<bool, BrokerError> {
+        if !self.token.is_manual {
+            return Ok(false);
+        }
+        if self.session.has_aborted_since(self.token.pace.sent_at()) {
+            return Ok(true);
+        }
+        Ok(self.members().await?.iter().any(|it| it.member_id == self.token.member_id && it.uses_transactions))
+    }
+
+    async fn holder_of(&self, instance_id: &str) -> Result<Option<v1::GroupMember>, BrokerError> {
+        if instance_id.is_empty() {
+            return Ok(None);
+        }
+        Ok(self.members().await?.into_iter().find(|member| member.instance_id == instance_id))
+    }
+
+    async fn members(&self) -> Result<Vec<v1::GroupMember>, BrokerError> {
+        let request = v1::DescribeGroupRequest { group: self.token.group.clone(), include_lag: false };
+        match self.ask(request, Session::describe_group).await {
+            Err(error) if error.code == ErrorCode::UnknownGroup => Ok(Vec::new()),
+            described => Ok(described?.members),
+        }
+    }
+
+    async fn try_join(
         &self,
         host: Option<SocketAddr>,
         poll: &v1::PollRequest,
@@ -69,6 +129,7 @@ impl<'a> Member<'a> {
         let request = v1::JoinGroupRequest {
             group: self.token.group.clone(),
             member_id: self.token.member_id.clone(),
+            instance_id: poll.instance_id.clone(),
             client_id: poll.client_id.clone(),
             topics: poll.topics.clone(),
             rebalance_timeout_ms: timeout_ms,
@@ -215,6 +276,14 @@ impl<'a> Member<'a> {
 /// Returns whether other members may have got the member's partitions.
 pub(super) fn is_fenced(error: &BrokerError) -> bool {
     matches!(error.code, ErrorCode::UnknownMember | ErrorCode::FencedMember)
+}
+
+fn replaced_by(v1::GroupMember { instance_id, client_host, .. }: &v1::GroupMember) -> BrokerError {
+    let message = format!(
+        "a newer process on host '{client_host}' has taken over the instance_id '{instance_id}': stop this one, or \
+         give each process its own instance_id"
+    );
+    BrokerError::new(ErrorCode::FencedInstance, message)
 }
 
 /// A full group or a full disk needs an operator.

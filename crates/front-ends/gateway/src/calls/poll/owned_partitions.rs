@@ -43,10 +43,13 @@ impl<'a> OwnedPartitions<'a> {
     pub(super) async fn read(
         &mut self,
         options: &PageOptions,
+        bytes_wanted: Option<usize>,
         waits_until: Instant,
     ) -> Result<Page, BrokerError> {
         let session = self.member.session;
         let mut reader = PageReader::new(session.clone(), self.next.topics.clone(), self.next.record_bytes);
+        (reader.is_encoded, reader.bytes_wanted) =
+            (session.broker.groups().supports_encoded_records(), bytes_wanted);
         let mut backoff = session.read_backoff();
         loop {
             let errors = self.find_positions().await?;

@@ -14,6 +14,7 @@ use highwater_types::Gather as _;
 use highwater_types::limits::PARTITIONS_PER_REQUEST_MAX;
 use prost::Message;
 
+use super::pace::Pace;
 use crate::calls::read::Topic;
 
 const VERSION: u32 = 1;
@@ -24,7 +25,7 @@ const TOPIC_BYTES_MAX: usize = 512;
 /// Most that a partition's three offsets take.
 const OFFSETS_BYTES: usize = 30;
 /// Most that the other numbers of a token and of its response take.
-const NUMBERS_BYTES: usize = 32;
+const NUMBERS_BYTES: usize = 80;
 const LEASE_MS_DEFAULT: u32 = 5 * 60 * 1000;
 const LEASE_MS: RangeInclusive<u32> = 1000..=12 * 60 * 60 * 1000;
 
@@ -62,6 +63,11 @@ pub(super) struct Token {
     /// Average size of the latest records, or 0.
     #[prost(uint32, tag = 12)]
     pub(super) record_bytes: u32,
+    #[prost(message, required, tag = 13)]
+    pub(super) pace: Pace,
+    /// The id that the same process had before its lease expired. Empty for its first member.
+    #[prost(string, tag = 14)]
+    pub(super) predecessor: String,
 }
 
 /// A partition of the member. Invariant: `committed ≤ page_start ≤ page_end`.

@@ -1,8 +1,9 @@
 //! A page of records, and the limits that decide when it is full.
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, OutboundBytes};
-use highwater_proto::v1;
+use highwater_proto::{EncodedFields, v1};
 use highwater_types::{ErrorCode, PartitionIndex, limits};
 use prost::Message as _;
 use tokio::time::Instant;
@@ -10,6 +11,7 @@ use tokio::time::Instant;
 use super::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, at_most};
 use crate::MessageLimit;
 use crate::convert::broker_error::detail;
+use crate::convert::encoded_records;
 
 /// What gRPC's clients accept by default. Under a higher limit, a page ends with the record that reaches this size.
 pub(super) const PAGE_BYTES: usize = limits::GRPC_CLIENT_MESSAGE_BYTES;
@@ -60,7 +62,13 @@ pub struct Page {
     pub errors: Vec<BrokerError>,
     /// Whether a position has moved, if only past offsets without a record.
     pub(crate) has_advanced: bool,
+    /// Instead of `records`, if the reader has asked for [`encoded_records`].
+    pub(crate) encoded: EncodedFields,
+    /// Number of records that the page has taken, in either form.
+    pub(crate) count: usize,
     pub(super) bytes: usize,
+    /// Only the first record may exceed this size.
+    pub(super) bytes_wanted: Option<usize>,
     pub(super) is_full: bool,
     pub(super) _memory: Option<OutboundBytes>,
 }
@@ -87,24 +95,55 @@ impl Page {
     pub(super) fn offer(&mut self, record: v1::StoredRecord, options: &PageOptions) -> Offer {
         let bytes = record.encoded_len() + FIELD_BYTES;
         if bytes > options.bytes_max {
-            let v1::StoredRecord { topic, partition, offset, .. } = record;
-            let message = format!(
-                "the record at offset {offset} in partition {partition} of '{topic}' has {bytes} bytes, but a \
-                 response has room for {}: raise max_message_bytes, and the client's limit for received messages",
-                options.bytes_max
-            );
-            let error = BrokerError::new(ErrorCode::MessageTooLarge, message);
-            return Offer::TooLarge(error.with_topic(topic).with_partition(PartitionIndex(partition)));
+            return Offer::TooLarge(too_large(record, bytes, options));
         }
-        if self.bytes + bytes > options.bytes_max {
-            self.is_full = true;
+        if !self.make_room(bytes, options) {
             return Offer::NoRoom;
         }
-        self.bytes += bytes;
         self.records.push(record);
-        self.is_full = self.records.len() >= options.records_max as usize || self.bytes >= PAGE_BYTES;
         Offer::Taken
     }
+
+    /// Moves records from the front of `encoded` into the page, until it is full or one fits into no page.
+    pub(super) fn take_encoded(&mut self, encoded: &mut Bytes, options: &PageOptions) {
+        let before = self.bytes;
+        for bytes in encoded_records::sizes(encoded) {
+            if self.is_full || bytes > options.bytes_max || !self.make_room(bytes, options) {
+                break;
+            }
+        }
+        if self.bytes > before {
+            self.encoded.0.push(encoded.split_to(self.bytes - before));
+        }
+    }
+
+    /// Returns how many more bytes the page takes.
+    pub(super) fn room(&self, options: &PageOptions) -> usize {
+        options.bytes_max.min(self.bytes_wanted.unwrap_or(usize::MAX)).saturating_sub(self.bytes)
+    }
+
+    /// Counts a record of at most `bytes_max`, if it fits.
+    fn make_room(&mut self, bytes: usize, options: &PageOptions) -> bool {
+        if self.bytes > 0 && bytes > self.room(options) {
+            self.is_full = true;
+            return false;
+        }
+        (self.count, self.bytes) = (self.count + 1, self.bytes + bytes);
+        self.is_full = self.count >= options.records_max as usize || self.bytes >= PAGE_BYTES;
+        true
+    }
+}
+
+/// Returns the error for a record that takes `bytes`, and therefore fits into no page.
+pub(super) fn too_large(record: v1::StoredRecord, bytes: usize, options: &PageOptions) -> BrokerError {
+    let v1::StoredRecord { topic, partition, offset, .. } = record;
+    let message = format!(
+        "the record at offset {offset} in partition {partition} of '{topic}' has {bytes} bytes, but a response has \
+         room for {}: raise max_message_bytes, and the client's limit for received messages",
+        options.bytes_max
+    );
+    let error = BrokerError::new(ErrorCode::MessageTooLarge, message);
+    error.with_topic(topic).with_partition(PartitionIndex(partition))
 }
 
 impl MessageLimit {

@@ -6,9 +6,12 @@
 //! twice as many are asked in the next round. Only when none has anything does the page wait, at all of them.
 //!
 //! Invariant: a position passes a record only if that record is in the returned page, or does not match.
+//!
+//! Invariant: a partition is at its end only if a leader with an exact high watermark has said so during the page.
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all, select_all};
 use highwater_access::Transfer;
 use highwater_broker::{BrokerError, LeaderHint, OutboundBytes};
@@ -17,9 +20,10 @@ use highwater_proto::v1::fetch_result::Result as Fetched;
 use highwater_types::ErrorCode;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::page::{Offer, Page, PageOptions, Survey};
+use super::page::{Offer, Page, PageOptions, Survey, too_large};
 use crate::calls::fetch::fetch_from;
 use crate::convert::broker_error::from_detail;
+use crate::convert::encoded_records::{self, ENCODED_FORMAT};
 use crate::convert::record_format::detach;
 use crate::forward::{LeaderPart, missing_result};
 use crate::{Session, to};
@@ -46,6 +50,10 @@ pub(crate) struct PageReader {
     pub(crate) positions: Vec<Position>,
     /// Average size of the latest records, or 0.
     pub(crate) record_bytes: u32,
+    /// Whether pages have `encoded` instead of `records`. Every leader must know the format, and no judge applies.
+    pub(crate) is_encoded: bool,
+    /// The size at which pages end, if it is below the client's limit. A larger record gets a page of its own.
+    pub(crate) bytes_wanted: Option<usize>,
     /// Number of pages in a row with nothing but errors.
     failed_pages: u32,
 }
@@ -113,7 +121,15 @@ impl Position {
 
 impl PageReader {
     pub(crate) fn new(session: Session, topics: Vec<Topic>, record_bytes: u32) -> Self {
-        Self { session, topics, positions: Vec::new(), record_bytes, failed_pages: 0 }
+        Self {
+            session,
+            topics,
+            positions: Vec::new(),
+            record_bytes,
+            is_encoded: false,
+            bytes_wanted: None,
+            failed_pages: 0,
+        }
     }
 
     /// Waits for at most `wait` if no record matches yet and no partition has failed. Fails only without the right to
@@ -130,6 +146,7 @@ impl PageReader {
         }
         let (mut meter, budget) = (self.session.meter(Transfer::Consume), self.session.outbound().clone());
         let mut draft = Draft::new(options, wait);
+        draft.page.bytes_wanted = self.bytes_wanted;
         loop {
             meter.ready().await;
             let answers = tokio::select! {
@@ -151,7 +168,7 @@ impl PageReader {
             if has_advanced {
                 draft.note_progress();
             }
-            if draft.page.is_full || would_wait || (has_advanced && Instant::now() >= draft.deadline) {
+            if draft.is_full_enough() || would_wait || (has_advanced && Instant::now() >= draft.deadline) {
                 break;
             }
             tokio::task::yield_now().await;
@@ -241,7 +258,7 @@ impl PageReader {
             partitions: indexes.iter().map(wanted).collect(),
             max_wait_ms: wait.as_micros().div_ceil(1000).try_into().unwrap_or(u32::MAX),
             max_bytes: bytes.max(1).try_into().unwrap_or(u32::MAX),
-            format: v1::RecordFormat::Records.into(),
+            format: if self.is_encoded { ENCODED_FORMAT } else { v1::RecordFormat::Records.into() },
             // The page applies the client's limit. A leader would measure a `FetchResponse`, and refuse what fits here.
             max_message_bytes: 0,
             ..Default::default()
@@ -282,9 +299,12 @@ impl PageReader {
         for (index, result) in answer.results {
             let at = &mut self.positions[index];
             let (topic, before) = (&self.topics[at.topic], at.offset);
+            let knows_end = result.as_ref().is_ok_and(|data| data.high_watermark_is_exact);
             match result {
                 Ok(data) => {
                     records += data.records.len();
+                    records +=
+                        data.batches.first().map_or(0, |encoded| encoded_records::sizes(encoded).count());
                     draft.add(&topic.name, at, data).await;
                 }
                 Err(error) => at.state = State::Failed(self.session.read_error(topic, at.partition, error)),
@@ -292,6 +312,13 @@ impl PageReader {
             // With an open transaction, a leader of version 0.3 reports an end that a reader cannot reach.
             if !has_news {
                 at.state = State::AtEnd;
+            }
+            // An error makes the callers pause and ask again, as they do while there is no leader at all.
+            if at.state == State::AtEnd && !knows_end {
+                let message =
+                    "the leader cannot tell yet where the partition ends, because of an election; try again";
+                let error = BrokerError::new(ErrorCode::LeaderNotAvailable, message);
+                at.state = State::Failed(self.session.read_error(topic, at.partition, error));
             }
             at.has_had_turn = at.offset > before || at.state != State::MayHaveRecords;
             has_advanced |= at.offset > before;
@@ -345,10 +372,15 @@ impl<'a> Draft<'a> {
 
     /// Adds an eighth, because a few records too many cost less than another fetch.
     fn missing_bytes(&self, record_bytes: u32) -> usize {
-        let records = (self.options.records_max as usize).saturating_sub(self.page.records.len());
+        let records = (self.options.records_max as usize).saturating_sub(self.page.count);
         let bytes = records.saturating_mul(crate::convert::bytes_or(record_bytes, RECORD_BYTES_DEFAULT));
-        let room = self.options.bytes_max - self.page.bytes;
+        let room = self.page.room(self.options);
         bytes.saturating_add(bytes / 8).min(room).clamp(self.fetch_bytes_min, FETCH_BYTES_MAX)
+    }
+
+    /// The last quarter of the wanted size is not worth another fetch.
+    fn is_full_enough(&self) -> bool {
+        self.page.is_full || self.page.bytes_wanted.is_some_and(|wanted| self.page.bytes >= wanted / 4 * 3)
     }
 
     fn note_progress(&mut self) {
@@ -359,16 +391,40 @@ impl<'a> Draft<'a> {
         }
     }
 
-    async fn add(&mut self, topic: &str, at: &mut Position, data: v1::RecordData) {
+    async fn add(&mut self, topic: &str, at: &mut Position, mut data: v1::RecordData) {
         at.state = State::MayHaveRecords;
-        let next = self.add_records(topic, at, data.records).await.unwrap_or(data.next_offset);
-        at.offset = at.offset.max(next);
+        let left_at = match data.batches.pop() {
+            Some(encoded) => self.add_encoded(at, encoded),
+            None => self.add_records(topic, at, data.records).await,
+        };
+        at.offset = at.offset.max(left_at.unwrap_or(data.next_offset));
         at.leader_epoch = data.leader_epoch.and_then(|epoch| epoch.try_into().ok()).unwrap_or(0);
         at.remaining = data.high_watermark.saturating_sub(at.offset).try_into().unwrap_or(0);
         at.held_back = data.held_back;
         if at.remaining == 0 && at.state == State::MayHaveRecords {
             at.state = State::AtEnd;
         }
+    }
+
+    /// Returns the offset of the first record for which there was no room.
+    fn add_encoded(&mut self, at: &mut Position, mut encoded: Bytes) -> Option<i64> {
+        let (first, before) = (encoded_records::first(&encoded), encoded.len());
+        self.page.take_encoded(&mut encoded, self.options);
+        if encoded.len() < before {
+            at.first_in_page = at.first_in_page.or(first.map(|(record, _)| record.offset));
+        }
+        if encoded.is_empty() {
+            return None;
+        }
+        let Some((next, bytes)) = encoded_records::first(&encoded) else {
+            at.state = State::Failed(missing_result());
+            return Some(at.offset);
+        };
+        let offset = next.offset;
+        if !self.page.is_full {
+            at.state = State::Failed(too_large(next, bytes, self.options));
+        }
+        Some(offset)
     }
 
     /// Returns the offset of the first record for which there was no room or no time.
