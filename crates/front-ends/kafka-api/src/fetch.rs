@@ -4,6 +4,7 @@
 //! The response contains slices of the mapped segments. They are written to the socket without being copied.
 
 mod changed_partitions;
+mod confirm_ends;
 
 use std::time::Duration;
 
@@ -42,10 +43,14 @@ impl Handler {
         };
         let max_wait =
             Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0).min(FETCH_WAIT_MS_MAX));
-        let Reads { partitions, outcomes, pause } = match changed_partitions::applies(&request) {
+        let mut reads = match changed_partitions::applies(&request) {
             true => self.read_changed(call, &request, session, max_wait).await,
             false => self.read(call, &request, session.partitions(|_| true), max_wait).await,
         };
+        if reads.outcomes.iter().any(|outcome| confirm_ends::is_in_doubt(&request, outcome)) {
+            Box::pin(self.confirm_ends(call, &request, &mut reads)).await;
+        }
+        let Reads { partitions, outcomes, pause } = reads;
         let mut response = FetchResponse { session_id: session.id(), ..Default::default() };
         for (partition, mut outcome) in partitions.iter().zip(outcomes) {
             if let Err(error) = &mut outcome {

@@ -297,6 +297,12 @@ impl<R: Replica> Partition<R> {
             return serving.map(|_| true);
         }
         if offset >= log_start && offset < high_watermark {
+            // Only another leader can end the transaction for which this reader would wait.
+            if matches!(serving, Err(PartitionError::CutOff))
+                && offset >= self.stable_within(watermarks).offset()
+            {
+                return Err(PartitionError::CutOff);
+            }
             return self.check_clean(offset, serving.map(drop));
         }
         if offset > high_watermark || offset < log_start {

@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::GroupName;
-use highwater_consumer_groups::share::{LeaseAction, LeaseId, LeaseUpdate, PartitionLog};
+use highwater_consumer_groups::share::{LeaseAction, LeaseId, LeaseUpdate};
 use highwater_gateway::to;
 use highwater_types::limits::SHARE_LEASE_MS_MAX;
 use highwater_types::{ErrorCode, Offset};
 
 use crate::calls::broker_error;
 use crate::coordinator_calls::CoordinatorCalls;
-use crate::leader_calls::find_ends;
+use crate::leader_calls::{Extent, find_extent};
 use crate::{QueueGrant, QueueSession, QueueTopic, RulesByOffset};
 
 pub(crate) use self::line::WorkerLine;
@@ -69,8 +69,8 @@ impl WorkQueue {
         LeaseUpdate { group: self.group.clone(), partition: self.topic.partition_id(), leases, action }
     }
 
-    async fn find_ends(&self) -> Result<PartitionLog, BrokerError> {
-        self.ask_leader(find_ends(&self.queues.broker, &self.calls().forwarding, &self.topic)).await
+    async fn find_extent(&self) -> Result<Extent, BrokerError> {
+        self.ask_leader(find_extent(&self.queues.broker, &self.calls().forwarding, &self.topic)).await
     }
 
     async fn ask_leader<T>(

@@ -4936,8 +4936,8 @@ pub struct RecordData {
     /// Log start offset: the first offset that still exists.
     #[prost(int64, tag = "5")]
     pub log_start_offset: i64,
-    /// Whether high_watermark covers all committed records. False if the leader was just elected and may still
-    /// report a lower high watermark than its predecessor.
+    /// Whether high_watermark covers all committed records, except for held_back. Only then does a next_offset that
+    /// equals it mean the end. False if the leader was just elected, is damaged, or may have been replaced.
     #[prost(bool, tag = "6")]
     pub high_watermark_is_exact: bool,
     /// Leader epoch of the partition when the records were read.
@@ -7094,8 +7094,9 @@ pub mod log_service_client {
         /// again.
         ///
         /// After the client has half-closed the stream, the node uses the remaining credit for the records that exist
-        /// by then, and ends the stream with OK. If nothing arrives for 10 s, it reports the unfinished partitions as
-        /// UNAVAILABLE first. To stop at once, the client cancels the call.
+        /// by then, and ends the stream with OK. The last push of a partition has its held_back. If nothing arrives for
+        /// 10 s, the node reports the unfinished partitions as UNAVAILABLE first. To stop at once, the client cancels
+        /// the call.
         ///
         /// An error in one partition is reported in a message and ends only the subscription to that partition. The
         /// node ends the stream with OK when no subscribed partition is left. While its memory for responses is full,
@@ -7271,8 +7272,9 @@ pub mod log_service_server {
         /// again.
         ///
         /// After the client has half-closed the stream, the node uses the remaining credit for the records that exist
-        /// by then, and ends the stream with OK. If nothing arrives for 10 s, it reports the unfinished partitions as
-        /// UNAVAILABLE first. To stop at once, the client cancels the call.
+        /// by then, and ends the stream with OK. The last push of a partition has its held_back. If nothing arrives for
+        /// 10 s, the node reports the unfinished partitions as UNAVAILABLE first. To stop at once, the client cancels
+        /// the call.
         ///
         /// An error in one partition is reported in a message and ends only the subscription to that partition. The
         /// node ends the stream with OK when no subscribed partition is left. While its memory for responses is full,
@@ -18440,6 +18442,10 @@ pub struct TakeResponse {
     /// It waits there for 5 seconds, and four times as long after each further return, up to five minutes.
     #[prost(message, repeated, tag = "2")]
     pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
+    /// In a response without messages: upper bound of the confirmed messages that were behind an open transaction
+    /// when the call began.
+    #[prost(uint64, tag = "3")]
+    pub held_back: u64,
 }
 /// A message that a worker owns.
 #[derive(Clone, PartialEq, ::prost::Message)]

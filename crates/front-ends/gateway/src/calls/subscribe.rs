@@ -209,6 +209,9 @@ impl TopicSubscription {
                 push.warnings.extend(self.first_warning.take());
                 self.queue(Message::Push(push));
             }
+            if self.positions.lacks_goal(partition) {
+                self.ask_for_end_again(partition);
+            }
             return;
         };
         self.positions.suspend(partition, POSTPONED_FOR);
@@ -221,6 +224,17 @@ impl TopicSubscription {
                 self.ready.push_back(Ok(partition_error(&self.start.topic, partition, &error)));
             }
         }
+    }
+
+    /// A leader pushes nothing when it has learned where the log ends, so its source must be reopened.
+    fn ask_for_end_again(&mut self, partition: u32) {
+        if self.start.follows_leaders() {
+            return self.positions.suspend(partition, Duration::ZERO);
+        }
+        let message = "the partition's leader does not know yet where the log ends; subscribe again";
+        let error = BrokerError::new(ErrorCode::OffsetNotAvailable, message);
+        self.positions.end(partition);
+        self.ready.push_back(Ok(partition_error(&self.start.topic, partition, &error)));
     }
 
     fn on_error(&mut self, error: v1::ErrorDetail) {

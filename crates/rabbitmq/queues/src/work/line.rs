@@ -6,8 +6,8 @@
 //! Invariant: while a worker stands in line, another one has a [`Turn`], whose end lets the line move.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -24,6 +24,8 @@ pub(crate) struct WorkerLine {
     /// Workers that have found the queue empty, and wait at the coordinator.
     polling: AtomicUsize,
     moved: Notify,
+    /// Messages behind an open transaction, when a worker last asked the leader. Those in line do not ask.
+    pub(super) held_back: AtomicU64,
 }
 
 /// The right to ask the coordinator.
@@ -57,7 +59,7 @@ impl Turn {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        let WorkerLine { polling, moved } = &*self.line;
+        let WorkerLine { polling, moved, .. } = &*self.line;
         polling.fetch_sub(usize::from(self.is_polling), SeqCst);
         if polling.load(SeqCst) < POLLING_MAX {
             // The newest workers will stay the longest. With two, a large burst doubles the workers in each round.

@@ -111,8 +111,9 @@ impl WorkQueue {
             return self.end(leases, Outcome::Finished).await;
         }
         // This ends the leases of messages that the log has lost. Others may have their offsets.
-        let report =
-            move || async move { self.calls().log_of_group_grew(&self.group, self.find_ends().await?).await };
+        let report = move || async move {
+            self.calls().log_of_group_grew(&self.group, self.find_extent().await?.log).await
+        };
         retry(LEADER_TIMEOUT, report).await?;
         let mut ended = self.extend(leases, REJECTION_LEASE).await?;
         let mut valid: Leases = leases.iter().copied().filter(|lease| !ended.contains(lease)).collect();

@@ -6,6 +6,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -29,6 +30,7 @@ use super::receipt::{Receipt, Secret};
 use super::selection::Selection;
 use super::{MESSAGES_MAX, WorkQueue, at_most, lease_time};
 use crate::engine::LEADER_TIMEOUT;
+use crate::leader_calls::Extent;
 use crate::message::read_stored;
 use crate::queue_log::QueueLog;
 use crate::when_to_dead_letter::{Attempt, death_before_delivery};
@@ -153,7 +155,8 @@ impl Take {
         self.log = Some(Arc::clone(&log));
         let assigned = self.wait_for_assignment(&log, give_up_at).await?;
         if assigned.deliveries.is_empty() {
-            return Ok(Some(v1::TakeResponse::default()));
+            let held_back = log.workers.held_back.load(Relaxed);
+            return Ok(Some(v1::TakeResponse { held_back, ..Default::default() }));
         }
         // The client may have lost its right while it waited.
         self.queue.queues.check_found_queue(to::Consume, &self.queue.grant.found)?;
@@ -183,7 +186,7 @@ impl Take {
         let turn = self.while_wanted(log.workers.wait_for_turn(self.wait_until).map(Ok)).await?;
         let Some(mut turn) = turn else { return Ok(Assigned::default()) };
         self.may_be_member = true;
-        let deliveries = self.join(give_up_at).await?;
+        let deliveries = self.join(log, give_up_at).await?;
         if !deliveries.is_empty() {
             return Ok(Assigned { deliveries, have_waited: !turn.has_stood_in_line });
         }
@@ -203,10 +206,11 @@ impl Take {
     }
 
     /// Is never cancelled, because the request could then reach the coordinator after the worker has left.
-    async fn join(&self, give_up_at: Instant) -> Result<Vec<ShareDelivery>, BrokerError> {
+    async fn join(&self, log: &QueueLog, give_up_at: Instant) -> Result<Vec<ShareDelivery>, BrokerError> {
         let WorkQueue { grant, group, .. } = &self.queue;
         // The open log learns of new messages only after their publishers have got the confirmation.
-        let ends = self.queue.find_ends().await?;
+        let Extent { log: ends, blocked } = self.queue.find_extent().await?;
+        log.workers.held_back.store(blocked, Relaxed);
         if grant.queue().properties.options.priority_max.is_some() {
             self.queue.calls().log_of_group_grew(group, ends).await?;
         }

@@ -73,12 +73,13 @@ impl Positions {
         self.partitions.iter().find_map(|(partition, position)| Some((*partition, position.reported.clone()?)))
     }
 
-    /// Moves past a push. Returns false if it only confirms the position, as the first push of a reopened source does.
+    /// Moves past a push. Returns false if the client would learn nothing from it, as from most first pushes of a
+    /// reopened source.
     pub(super) fn advance(&mut self, partition: u32, data: &v1::RecordData) -> bool {
         let Some(position) = self.partitions.get_mut(&partition) else { return false };
         let before =
             position.reported.replace(v1::RecordData { batches: Vec::new(), records: Vec::new(), ..*data });
-        let has_moved = before.is_none_or(|before| before.next_offset < data.next_offset);
+        let has_moved = before.as_ref().is_none_or(|before| before.next_offset < data.next_offset);
         if has_moved {
             self.turns += 1;
             position.last_turn = self.turns;
@@ -86,10 +87,20 @@ impl Positions {
         if has_moved || data.next_offset >= data.high_watermark {
             position.outage = None;
         }
-        if self.is_finishing {
+        if self.is_finishing && data.high_watermark_is_exact {
             position.goal.get_or_insert(data.high_watermark);
         }
-        has_moved
+        let end = |data: &v1::RecordData| (data.high_watermark_is_exact, data.held_back);
+        has_moved || (self.is_finishing && before.is_some_and(|before| end(&before) != end(data)))
+    }
+
+    /// Returns whether a finishing subscription has got all records of a leader that does not know the log's end.
+    pub(super) fn lacks_goal(&self, partition: u32) -> bool {
+        let position =
+            self.partitions.get(&partition).filter(|position| self.is_finishing && position.goal.is_none());
+        position
+            .and_then(|position| position.reported.as_ref())
+            .is_some_and(|data| data.next_offset >= data.high_watermark)
     }
 
     /// Schedules a retry for a partition that its source has given up.
@@ -118,7 +129,7 @@ impl Positions {
         all.filter(|(_, position)| !position.is_at_goal()).map(|(partition, _)| partition).collect()
     }
 
-    /// Makes the current end of each partition its goal. Reopening a source reveals that end.
+    /// Makes the current end of each partition its goal. Reopening a source reveals that end, if its leader serves.
     pub(super) fn finish(&mut self) {
         self.is_finishing = true;
         for position in self.partitions.values().filter(|position| position.reported.is_some()) {
