@@ -9,6 +9,7 @@ use crate::consumer::{Consumer, ConsumerConfig, StartPosition};
 use crate::error::ClientError;
 use crate::group::{GroupConsumer, GroupConsumerConfig, RebalanceListener};
 use crate::handler::{GroupHandler, GroupHandlerConfig, RecordHandler};
+use crate::keyed::KeyedTopic;
 use crate::producer::{Producer, ProducerConfig};
 use crate::queue::{EventBus, Queue, checked_host};
 use crate::table::Table;
@@ -120,6 +121,15 @@ impl Client {
     pub async fn table(&self, topic: &str) -> Result<Table, ClientError> {
         Table::load(self.consumer(topic, &[], ConsumerConfig::starting_at(StartPosition::Earliest)).await?)
             .await
+    }
+
+    /// Returns a handle for reading and writing single keys of a topic with `keyed=true`. On any other topic, the
+    /// handle's calls fail with `INVALID_REQUEST`. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the topic does not exist, or if no server is reachable.
+    pub async fn keyed_topic(&self, topic: &str) -> Result<KeyedTopic, ClientError> {
+        Ok(KeyedTopic::new(Arc::clone(&self.cluster), self.cluster.topic(topic).await?))
     }
 
     /// Creates a member of a consumer group. The member starts joining immediately and keeps trying in the

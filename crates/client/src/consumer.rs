@@ -11,8 +11,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use highwater_proto::v1::OffsetPlace;
-use highwater_types::{Offset, PartitionIndex};
+use highwater_types::{LogEnds, Offset, PartitionIndex};
 use tokio_stream::Stream;
 
 use crate::admin::Admin;
@@ -209,18 +208,18 @@ impl Consumer {
         self.assignment.lag()
     }
 
-    /// Asks the leaders for the last stable offsets of the assigned partitions.
-    pub(crate) fn end_offsets(
+    /// Asks the leaders where the assigned partitions end.
+    pub(crate) fn log_ends(
         &self,
-    ) -> impl Future<Output = Result<Vec<(PartitionIndex, Offset)>, ClientError>> + use<> {
+    ) -> impl Future<Output = Result<Vec<(PartitionIndex, LogEnds)>, ClientError>> + use<> {
         let (admin, topic, partitions) = (
             Admin::new(Arc::clone(&self.cluster)),
             Arc::clone(&self.assignment.topic().name),
             self.partitions().to_vec(),
         );
         async move {
-            let ends = admin.offsets(&topic, &partitions, OffsetPlace::Latest).await?;
-            Ok(partitions.into_iter().zip(ends.into_iter().map(Option::unwrap_or_default)).collect())
+            let ends = admin.log_ends(&topic, &partitions).await?;
+            Ok(partitions.into_iter().zip(ends).collect())
         }
     }
 

@@ -206,6 +206,25 @@ pub enum ClientError {
     /// All or none of the transaction takes effect, and this error keeps the producer from learning which.
     #[error("the transaction may or may not be committed: {0}")]
     CommitUnknown(Box<ClientError>),
+    /// A conditional write was refused. Read the key again, and decide anew.
+    #[error("{}", describe(.detail))]
+    Conflict {
+        /// Offset from which on the key was expected to have no record.
+        since: Offset,
+        /// The cluster's answer, with the code `OFFSET_MISMATCH`.
+        detail: Box<ErrorDetail>,
+    },
+    /// The newest records of a key cannot be read until an open transaction ends.
+    #[error(
+        "an open transaction in topic {topic} partition {partition} holds back records of the key; try \
+         again when it has ended"
+    )]
+    HeldBack {
+        /// The topic.
+        topic: String,
+        /// The key's partition.
+        partition: u32,
+    },
 }
 
 impl ClientError {
@@ -215,6 +234,7 @@ impl ClientError {
             Self::Connection { .. }
             | Self::StaleMetadata { .. }
             | Self::BufferFull { .. }
+            | Self::HeldBack { .. }
             | Self::TopicLoading { .. } => true,
             // If the outcome is unknown, a retry could append the records twice.
             Self::DeliveryTimeout { outcome_unknown, .. } => !outcome_unknown,
@@ -243,7 +263,9 @@ impl ClientError {
     /// unknown to this client version.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
-            Self::Api(detail) | Self::OutcomeUnknown(detail) => detail.error_code(),
+            Self::Api(detail) | Self::OutcomeUnknown(detail) | Self::Conflict { detail, .. } => {
+                detail.error_code()
+            }
             Self::TransactionFailed(cause) | Self::CommitUnknown(cause) => cause.code(),
             _ => None,
         }

@@ -73,6 +73,7 @@
 //! | read a topic from any position and track offsets yourself | [`Consumer`] |
 //! | share a topic's records among processes and resume after a restart | [`GroupConsumer`] |
 //! | do the same with a handler function, concurrency and retries | [`GroupHandler`] |
+//! | read or watch one key, and write only if it is unchanged | [`KeyedTopic`] |
 //! | hand out single messages to any number of workers | [`Queue`] |
 //! | tell other programs about events | [`EventBus`] |
 //!
@@ -214,6 +215,7 @@ mod consumer;
 mod error;
 mod group;
 mod handler;
+mod keyed;
 mod login;
 mod producer;
 mod profile;
@@ -237,6 +239,7 @@ pub use group::{
     OffsetCommit, OffsetCommitter, PartitionLag, RebalanceListener, Revocation, TopicPartition,
 };
 pub use handler::{AfterFailure, GroupHandler, GroupHandlerConfig, RecordHandler};
+pub use keyed::{KeyHistory, KeyPage, KeyWatch, KeyedTopic, LatestRecord};
 pub use login::{Login, PasswordLogin};
 pub use producer::{
     Delivered, Delivery, KeyPartitioner, Partitioner, Producer, ProducerConfig, ProducerRecord, ProducerStats,

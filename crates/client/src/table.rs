@@ -38,6 +38,7 @@ use crate::{ClientError, ConsumedBatch, ConsumedRecord, Consumer};
 pub struct Table {
     consumer: Consumer,
     rows: BTreeMap<Bytes, ConsumedRecord>,
+    held_back: u64,
 }
 
 impl Table {
@@ -48,12 +49,15 @@ impl Table {
     /// Returns the same errors as [`Consumer::next_batch`].
     pub async fn load(consumer: Consumer) -> Result<Self, ClientError> {
         // These ends alone would not do, because compaction may remove a record in favor of a later one.
-        let mut behind = consumer.end_offsets().await?;
-        let mut table = Self { consumer, rows: BTreeMap::new() };
+        let mut behind = consumer.log_ends().await?;
+        let held_back = behind.iter().map(|(_, ends)| ends.held_back()).sum();
+        let mut table = Self { consumer, rows: BTreeMap::new(), held_back };
         while !behind.is_empty() {
             let batch = table.update().await?;
             if batch.next_offset >= batch.high_watermark {
-                behind.retain(|(partition, end)| *partition != batch.partition || batch.next_offset < *end);
+                behind.retain(|(partition, ends)| {
+                    *partition != batch.partition || batch.next_offset < ends.last_stable.offset()
+                });
             }
         }
         Ok(table)
@@ -67,6 +71,12 @@ impl Table {
         let batch = self.consumer.next_batch().await?.ok_or(ClientError::Closed)?;
         batch.records.iter().for_each(|record| self.apply(batch.partition, record));
         Ok(batch)
+    }
+
+    /// Returns how many offsets an open transaction held back when the table was loaded. Unless this is 0, the table
+    /// may have lacked acknowledged records.
+    pub fn held_back(&self) -> u64 {
+        self.held_back
     }
 
     /// Returns the current value of a key.

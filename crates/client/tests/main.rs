@@ -8,6 +8,7 @@ mod consumer;
 mod examples;
 mod groups;
 mod handler;
+mod keyed;
 mod moves;
 mod producer;
 mod real_node;

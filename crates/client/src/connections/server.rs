@@ -10,6 +10,7 @@ use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::v1::rabbit_mq_service_client::RabbitMqServiceClient;
+use highwater_proto::v1::record_service_client::RecordServiceClient;
 use highwater_proto::v1::schema_service_client::SchemaServiceClient;
 use highwater_proto::v1::transaction_service_client::TransactionServiceClient;
 use highwater_proto::v1::{CommitOffsetsRequest, CommitOffsetsResponse};
@@ -56,6 +57,12 @@ impl Server {
 
     pub(crate) fn log(&self) -> LogServiceClient<LoginChannel> {
         LogServiceClient::new(self.channel.clone())
+            .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn records(&self) -> RecordServiceClient<LoginChannel> {
+        RecordServiceClient::new(self.channel.clone())
             .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(GRPC_MESSAGE_BYTES_MAX)
     }

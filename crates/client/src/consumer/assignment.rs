@@ -158,7 +158,9 @@ impl Assignment {
     /// Applies a reported high watermark to a partition and returns the resulting value.
     pub(crate) fn on_watermark(&mut self, index: PartitionIndex, end: ReportedWatermark) -> Offset {
         let Some(assigned) = self.partitions.get_mut(&index) else { return end.high_watermark };
-        *assigned.high_watermark.insert(end.after(assigned.high_watermark))
+        assigned.high_watermark = end.after(assigned.high_watermark);
+        // No batch may look like the last one while the end is unknown.
+        assigned.high_watermark.unwrap_or(end.high_watermark.next())
     }
 
     /// Advances a partition's position to `next`. Call this after the records before `next` have been

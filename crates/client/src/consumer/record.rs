@@ -24,6 +24,9 @@ pub struct ConsumedBatch {
     /// High watermark of the partition (first offset not yet replicated to a majority) when the records were
     /// sent. It never decreases, unless records at the end of the log were lost, for example after `highwater
     /// recover --unsafe`.
+    ///
+    /// If it equals `next_offset`, the consumer has all records that were acknowledged before it started, except
+    /// for those behind an open transaction. Until a leader has confirmed the end, it is therefore 1 too high.
     pub high_watermark: Offset,
 }
 

@@ -196,7 +196,7 @@ impl OffsetTracker {
     /// Stores a partition's high watermark as reported by the cluster.
     pub(crate) fn on_watermark(&mut self, partition: PartitionId, end: ReportedWatermark) {
         if let Some(owned) = self.partitions.get_mut(&partition) {
-            owned.high_watermark = Some(end.after(owned.high_watermark));
+            owned.high_watermark = end.after(owned.high_watermark);
         }
     }
 

@@ -39,7 +39,8 @@ pub struct PartitionLag {
     /// Offset of the next record to return. `None` until the cluster has reported the start offset.
     pub position: Option<Offset>,
     /// Last reported end of what the consumer can read: the high watermark, unless a transaction is open.
-    /// [`Admin::log_ends`](crate::Admin::log_ends) tells what waits behind that.
+    /// [`Admin::log_ends`](crate::Admin::log_ends) tells what waits behind that. `None` until a leader has confirmed
+    /// the end.
     pub high_watermark: Option<Offset>,
     /// Number of offsets between `position` and `high_watermark`.
     pub lag: Option<u64>,

@@ -23,6 +23,8 @@ pub(crate) struct Cursor {
     pub(crate) stream: Option<StreamId>,
     /// Number of bytes pushed but not yet consumed.
     pub(crate) unconsumed: u64,
+    /// Whether any push had an exact high watermark.
+    pub(crate) knows_end: bool,
     /// Address of the last server tried.
     tried: Option<Arc<str>>,
     /// Address of the leader, if known.
@@ -55,6 +57,7 @@ impl Cursor {
             leader_epoch: None,
             stream: None,
             unconsumed: 0,
+            knows_end: false,
             tried: None,
             leader: None,
             needs_leader: false,

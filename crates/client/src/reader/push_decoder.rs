@@ -40,11 +40,12 @@ impl ReportedWatermark {
     /// newly elected leader may report a lower value than its predecessor, because it does not know the exact
     /// one yet. The known value then remains valid. An exact value always applies. It is lower than the known
     /// value only if records at the end of the log were lost, for example because a majority of the replicas
-    /// lost their disks.
-    pub(crate) fn after(self, known: Option<Offset>) -> Offset {
-        match known {
-            Some(known) if !self.is_exact => known.max(self.high_watermark),
-            _ => self.high_watermark,
+    /// lost their disks. Until the first exact value, the high watermark is unknown.
+    pub(crate) fn after(self, known: Option<Offset>) -> Option<Offset> {
+        if self.is_exact {
+            Some(self.high_watermark)
+        } else {
+            known.map(|known| known.max(self.high_watermark))
         }
     }
 }
@@ -137,9 +138,13 @@ mod tests {
     #[test]
     fn only_an_up_to_date_leader_lowers_the_end_offset() {
         let told = |offset, is_exact| ReportedWatermark { high_watermark: Offset(offset), is_exact };
-        let cases = [(None, told(5, false), 5), (Some(9), told(5, false), 9), (Some(9), told(5, true), 5)];
+        let cases = [
+            (None, told(5, false), None),
+            (Some(9), told(5, false), Some(9)),
+            (Some(9), told(5, true), Some(5)),
+        ];
         for (known, told, expected) in cases {
-            assert_eq!(told.after(known.map(Offset)), Offset(expected), "{known:?}, {told:?}");
+            assert_eq!(told.after(known.map(Offset)), expected.map(Offset), "{known:?}, {told:?}");
         }
     }
 }

@@ -222,9 +222,16 @@ impl Subscription {
         let log_start = push.data.as_ref().map_or(Offset::ZERO, |data| Offset(data.log_start_offset));
         log_lost(cursor, log_start);
         cursor.leader_epoch = push.data.as_ref().and_then(|data| data.leader_epoch).or(cursor.leader_epoch);
+        cursor.knows_end |= push.data.as_ref().is_some_and(|data| data.high_watermark_is_exact);
+        let is_last = push.data.as_ref().is_some_and(|data| data.next_offset >= data.high_watermark);
         let event = ReadEvent::Push { id: cursor_id, from, push };
         self.out.send(event).await.map_err(|_| Finished)?;
         cursor.on_push(next, charged);
+        if is_last && !cursor.knows_end {
+            // A new leader pushes nothing when it has learned the end. The start of another stream reveals it.
+            let now = Instant::now();
+            cursor.stop(now, now + self.cluster.config.leader_retry, false);
+        }
         self.backoff.reset();
         self.leader_backoff.reset();
         if self.failing.take().is_some() {

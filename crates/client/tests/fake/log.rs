@@ -210,7 +210,8 @@ fn start_feed(node: &FakeNode, start: SubscribeStart) -> (Feed, Vec<SubscribeRes
             first.push(SubscribeResponse { message: Some(error) });
             continue;
         }
-        let end = state.partitions[usize::try_from(wanted.partition).expect("a small number")].end;
+        let log = &state.partitions[usize::try_from(wanted.partition).expect("a small number")];
+        let (end, is_exact) = (log.end, log.batch_at(log.end).is_none());
         let position = wanted.position.and_then(|position| position.position);
         let next = match position {
             Some(start_position::Position::Offset(offset)) => offset,
@@ -224,7 +225,7 @@ fn start_feed(node: &FakeNode, start: SubscribeStart) -> (Feed, Vec<SubscribeRes
             continue;
         }
         feed.next.insert(wanted.partition, next);
-        first.push(push(wanted.partition, Vec::new(), next, end));
+        first.push(push(wanted.partition, Vec::new(), next, (end, is_exact)));
     }
     (feed, first)
 }
@@ -242,7 +243,8 @@ fn next_push(node: &FakeNode, feed: &mut Feed) -> Option<Result<SubscribeRespons
     }
     let next = feed.next.iter_mut().find_map(|(partition, next)| {
         let log = &state.partitions[usize::try_from(*partition).expect("a small number")];
-        log.batch_at(*next).map(|batch| (*partition, next, batch.clone(), log.end))
+        log.batch_at(*next)
+            .map(|batch| (*partition, next, batch.clone(), (log.end, log.batch_at(log.end).is_none())))
     });
     let (partition, next, batch, end) = next?;
     if feed.pushes_left == Some(0) {
@@ -261,9 +263,12 @@ fn next_push(node: &FakeNode, feed: &mut Feed) -> Option<Result<SubscribeRespons
     Some(Ok(push(partition, vec![bytes], *next, end)))
 }
 
-fn push(partition: u32, batches: Vec<Bytes>, next_offset: i64, high_watermark: i64) -> SubscribeResponse {
+/// `end` is the high watermark, and whether it is exact.
+fn push(partition: u32, batches: Vec<Bytes>, next_offset: i64, end: (i64, bool)) -> SubscribeResponse {
+    let (high_watermark, high_watermark_is_exact) = end;
     let charged_bytes = batches.iter().map(|bytes| bytes.len() as u64).sum();
-    let data = RecordData { batches, next_offset, high_watermark, ..RecordData::default() };
+    let data =
+        RecordData { batches, next_offset, high_watermark, high_watermark_is_exact, ..RecordData::default() };
     let push = SubscribePush { partition, data: Some(data), charged_bytes, ..Default::default() };
     SubscribeResponse { message: Some(subscribe_response::Message::Push(push)) }
 }
