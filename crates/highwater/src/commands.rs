@@ -115,7 +115,9 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
         Command::Produce(args) => {
             block_on(async { produce::run(args, &connect(&global)?, global.output).await })
         }
-        Command::Consume(args) => block_on(async { consume::run(args, &connect(&global)?).await }),
+        Command::Consume(args) => {
+            block_on(async { consume::run(args, &connect(&global)?, global.output).await })
+        }
         Command::Bench(command) => block_on(bench::run(command, &global)),
         Command::Completions(args) => completions::run(&args),
     }
@@ -166,7 +168,11 @@ fn check_json_support(command: &Command) -> Result<(), CliError> {
         Command::Produce(_) => {
             ("produce", Some("it needs `--print-acks`; to read records as JSON use `--format json`"))
         }
-        Command::Consume(_) => ("consume", Some("use `--format json` to print records as JSON")),
+        Command::Consume(args) if args.reads_key_to_end() => return Ok(()),
+        Command::Consume(_) => (
+            "consume",
+            Some("use `--format json` to print records as JSON, or --key with --until-end or --latest"),
+        ),
     };
     Err(CliError::NoJson { command, instead })
 }

@@ -3,6 +3,7 @@
 mod bench;
 mod compaction;
 mod inspect;
+mod keys;
 mod records;
 mod shell;
 mod topics;

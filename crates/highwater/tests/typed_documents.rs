@@ -158,6 +158,7 @@ fn the_guides_commands_print_what_it_says() {
     let headings = [
         "Write and read",
         "Keys, headers and timestamps",
+        "Read and write one key",
         "Share work in a consumer group",
         "Replay a group",
         "Skip a record that always fails",

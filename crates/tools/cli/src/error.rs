@@ -14,7 +14,7 @@ use highwater_server::NodeFailure;
 use crate::commands::produce::Undelivered;
 use crate::output::span;
 
-/// Exit code of a `diff` with differences. 1 and 2 are errors.
+/// Exit code of a `diff` with differences, and of a `produce` whose key has changed. 1 and 2 are errors.
 const DIFFERS: u8 = 3;
 /// Exit code after a disk failure.
 const DISK_FAILED: u8 = 74;
@@ -46,6 +46,8 @@ pub enum CliError {
     InvalidLine { name: String, line: u64, reason: String },
     #[error("{location}: {reason}")]
     InvalidRecord { location: String, reason: String },
+    #[error("the key {key:?} has no record that can be read")]
+    NoRecordOfKey { key: String },
     /// Ctrl-C interrupted `produce` before the end of its input.
     #[error("stopped before the end of the input")]
     InputInterrupted,
@@ -243,8 +245,8 @@ impl CliError {
             || matches!(self, Self::RegistryUnavailable { .. })
     }
 
-    /// Returns 2 for invalid arguments or settings, 3 for differences, 74 after a disk failure, 77 if the cluster continues
-    /// without the node, 130 after Ctrl-C, and 1 for all other errors.
+    /// Returns 2 for invalid arguments or settings, 3 for differences or a conflict, 74 after a disk failure, 77 if
+    /// the cluster continues without the node, 130 after Ctrl-C, and 1 for all other errors.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Client(
@@ -263,7 +265,7 @@ impl CliError {
             | Self::NoSuchNode { .. }
             | Self::NoTerminalToConfirm { .. }
             | Self::PortTooHigh { .. } => 2,
-            Self::Differs { .. } => DIFFERS,
+            Self::Differs { .. } | Self::Client(ClientError::Conflict { .. }) => DIFFERS,
             Self::WaitInterrupted { .. } | Self::InputInterrupted => INTERRUPTED,
             Self::NodeFailed(
                 NodeFailure::Disk { .. } | NodeFailure::DataNotNeeded | NodeFailure::OldCopy { .. },

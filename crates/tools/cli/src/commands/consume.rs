@@ -4,6 +4,7 @@
 //! Only records are written to stdout. The output is flushed whenever no further records are buffered.
 
 mod group;
+mod key;
 mod range;
 mod record_decoder;
 mod record_printer;
@@ -18,9 +19,10 @@ use clap::Args;
 use highwater_client::{Client, ClientError, ConsumedBatch, Consumer, ConsumerConfig, StartPosition, Table};
 use highwater_types::PartitionIndex;
 
+use crate::args::OutputFormat;
 use crate::error::CliError;
 use crate::examples;
-use crate::output::StdoutWatch;
+use crate::output::{StdoutWatch, warn_of_held_back};
 use crate::retry_notice::RetryNotice;
 use crate::runtime::Command;
 use range::{StartPoint, StopConditions};
@@ -42,6 +44,8 @@ const BUFFER_BYTES: usize = 256 << 10;
     "highwater consume orders --from -1h --format json",
     "highwater consume orders --from 2026-01-31T12:00 --to 2026-01-31T13:00",
     "highwater consume orders --group billing                 # shares the work with other consumers",
+    "highwater consume accounts --key ada --until-end         # the history of one key, on a keyed topic",
+    "highwater consume accounts --key ada --latest",
     "highwater consume payments --decode                      # Avro or Protobuf as JSON",
     "highwater consume pictures --format raw --from 7 -n 1 > one.png",
 ))]
@@ -59,6 +63,13 @@ pub struct ConsumeArgs {
     /// Read only this partition; may be repeated
     #[arg(long = "partition", short, value_name = "N", conflicts_with = "group")]
     partitions: Vec<u32>,
+    /// Read only the records of this key. The topic must have been created with keyed=true
+    #[arg(long, short, value_name = "TEXT", conflicts_with_all = ["group", "partitions", "table"])]
+    key: Option<String>,
+    /// With --key: print only its newest record, which may be a tombstone. Fails if there is none, except with
+    /// --output json
+    #[arg(long, requires = "key", conflicts_with_all = ["from", "to", "count"])]
+    latest: bool,
     /// Stop after this many records
     #[arg(long, short = 'n', value_name = "N")]
     count: Option<u64>,
@@ -83,12 +94,19 @@ pub struct ConsumeArgs {
     printer: RecordPrinter,
 }
 
-/// Prints records until the requested end, or until Ctrl-C.
-pub fn run(args: ConsumeArgs, client: &Client) -> Command<'_> {
-    Box::pin(consume(args, client))
+impl ConsumeArgs {
+    /// Returns whether the command reads a key to its end. Only then is there one result for `--output json`.
+    pub fn reads_key_to_end(&self) -> bool {
+        self.key.is_some() && (self.latest || self.until_end) && self.count.is_none() && self.to.is_none()
+    }
 }
 
-async fn consume(mut args: ConsumeArgs, client: &Client) -> Result<(), CliError> {
+/// Prints records until the requested end, or until Ctrl-C.
+pub fn run(args: ConsumeArgs, client: &Client, format: OutputFormat) -> Command<'_> {
+    Box::pin(consume(args, client, format))
+}
+
+async fn consume(mut args: ConsumeArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     args.printer = args.printer.for_stdout()?;
     if args.decode {
         let retry_for = args.membership.group.is_none().then_some(args.retry_for);
@@ -96,6 +114,9 @@ async fn consume(mut args: ConsumeArgs, client: &Client) -> Result<(), CliError>
     }
     if let Some(group) = args.membership.group.clone() {
         return group::run(args, group, client).await;
+    }
+    if let Some(key) = args.key.clone() {
+        return key::run(args, &key, client, format).await;
     }
     let mut partitions: Vec<_> = args.partitions.iter().copied().map(PartitionIndex).collect();
     if args.table {
@@ -138,6 +159,7 @@ async fn print_table(
         ..ConsumerConfig::starting_at(StartPosition::Earliest)
     };
     let table = Table::load(client.consumer(&args.topic, partitions, config).await?).await?;
+    warn_of_held_back(table.held_back());
     let (mut printer, mut out) =
         (args.printer.with_keys(), BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock()));
     for row in table.records() {

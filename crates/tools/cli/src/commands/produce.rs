@@ -5,6 +5,7 @@
 
 mod acks;
 mod atomic;
+mod conditional;
 mod failures;
 mod input;
 mod input_location;
@@ -20,7 +21,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use highwater_client::{Client, Compression, ProducerConfig};
+use highwater_client::{Client, Compression, Offset, ProducerConfig};
 
 use crate::args::OutputFormat;
 use crate::error::CliError;
@@ -39,12 +40,16 @@ pub use failures::Undelivered;
 pub use record_options::parse_header;
 pub(crate) use record_options::parse_separator;
 
+/// Options that a conditional write has no use for: it is one request, from which the node builds the batch.
+const UNCONDITIONAL: [&str; 4] = ["atomic", "rate", "compression", "partition"];
+
 /// Options of `highwater produce`.
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
     "highwater produce orders < lines.txt                     # each line is a record",
     "echo 'ada:first programmer' | highwater produce orders -K :",
     "highwater produce orders --format json --compression zstd --header source=import backup.jsonl",
+    "echo opened | highwater produce accounts --key ada --if-new  # on a keyed topic",
     "highwater produce payments --schema payments-value       # encodes each line of JSON",
     "highwater produce pictures --format raw one.png two.png  # each file is a record",
 ))]
@@ -79,6 +84,14 @@ pub struct ProduceArgs {
     /// With --atomic: write nothing if it takes longer than this. Readers wait this long if the command is killed
     #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = humantime::parse_duration, requires = "atomic")]
     transaction_timeout: Duration,
+    /// On a keyed topic: write the whole input, unless its key has a record at or after this offset. The exit code
+    /// is then 3. All records must have the same key. `consume --key` tells the offset
+    #[arg(long, value_name = "OFFSET", conflicts_with_all = UNCONDITIONAL)]
+    #[arg(value_parser = clap::value_parser!(i64).range(0..))]
+    if_unchanged_since: Option<i64>,
+    /// Like --if-unchanged-since 0: write only if the key has no record
+    #[arg(long, conflicts_with = "if_unchanged_since", conflicts_with_all = UNCONDITIONAL)]
+    if_new: bool,
     /// Print only errors, warnings about --tombstones or line endings and, with --print-acks, acknowledgements
     #[arg(long, short)]
     quiet: bool,
@@ -135,8 +148,13 @@ async fn produce(mut args: ProduceArgs, client: &Client, format: OutputFormat) -
         return atomic::produce(client, config, args.transaction_timeout, &topic, input, interrupt, args.quiet)
             .await;
     }
-    let (producer, is_typed) = (client.producer(config)?, input.is_typed());
     let ack_format = args.print_acks.then_some(format);
+    if let Some(since) = args.if_unchanged_since.or(args.if_new.then_some(0)).map(Offset) {
+        let records = conditional::read_all(&topic, input, interrupt, args.quiet).await?;
+        let keyed = client.keyed_topic(&topic.name).await?.retry_for(args.delivery_timeout);
+        return conditional::write(&keyed, &topic.name, since, records, ack_format, args.quiet).await;
+    }
+    let (producer, is_typed) = (client.producer(config)?, input.is_typed());
     let mut sender =
         InputSender::new(producer, &topic, &input, RateLimit::new(args.rate), ack_format, args.quiet);
     let sent = tokio::select! {

@@ -138,6 +138,10 @@ fn client_hint(error: &ClientError) -> Option<String> {
              another with --server. A cluster with TLS needs your login: --profile FILE"
         }
         ClientError::Refused { .. } => "is this a Highwater node? --server expects the node's gRPC address",
+        ClientError::Conflict { .. } => {
+            "`highwater consume TOPIC --key KEY --latest --output json` shows the key's newest record, and the \
+             next_offset for --if-unchanged-since"
+        }
         ClientError::DeliveryTimeout { last_error: Some(cause), .. } => return client_hint(cause),
         ClientError::Api(detail) => {
             let code = error.code()?;

@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use self::backlog::Backlog;
 use self::rebalance_reporter::{PrintedOffsets, RebalanceReporter};
-use super::range::{StartPoint, take_counted};
+use super::range::{StartPoint, take_counted, warn_of_quarantine};
 use super::record_printer::RecordPrinter;
 use super::{BUFFER_BYTES, ConsumeArgs};
 use crate::args::{check_offset_within_log, selected_partitions};
@@ -75,6 +75,9 @@ pub(super) async fn run(args: ConsumeArgs, group: String, client: &Client) -> Re
         }
     };
     check_start(&args.topic, start, &group, client).await?;
+    if args.until_end {
+        warn_of_quarantine(&args.topic, &selected_partitions(&args.topic, &[], client).await?, client).await?;
+    }
     let backlog = match args.until_end {
         true => Some(Backlog::measure(client.admin(), group.clone(), args.topic.clone(), start).await?),
         false => None,

@@ -91,7 +91,7 @@ pub(super) async fn end_offsets(
 }
 
 /// A read-only node gives the end of what it can prove intact, which must not pass for the end of the log.
-async fn warn_of_quarantine(
+pub(super) async fn warn_of_quarantine(
     topic: &str,
     partitions: &[PartitionIndex],
     client: &Client,

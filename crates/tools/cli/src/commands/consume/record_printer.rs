@@ -71,6 +71,11 @@ impl RecordPrinter {
         self
     }
 
+    /// Prints JSON, whatever the user has chosen.
+    pub(super) fn with_json(self) -> Self {
+        Self { format: RecordFormat::Json, ..self }
+    }
+
     pub(super) fn decode_with(&mut self, decoder: RecordDecoder) {
         self.decoder = Some(Box::new(decoder));
     }

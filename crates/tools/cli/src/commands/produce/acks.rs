@@ -127,7 +127,7 @@ struct JsonAck<'a> {
     offset: i64,
 }
 
-fn line(topic: &str, delivered: Delivered, format: OutputFormat) -> String {
+pub(super) fn line(topic: &str, delivered: Delivered, format: OutputFormat) -> String {
     let Delivered { partition, offset } = delivered;
     match format {
         OutputFormat::Table => format!("{topic}-{partition} {offset}\n"),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_client::v1::TopicDescription;
-use highwater_client::{Client, ClientError, ProducerConfig, Transaction, TransactionConfig};
+use highwater_client::{Client, ClientError, ProducerConfig, ProducerRecord, TransactionConfig};
 use highwater_types::{Clock as _, Random as _, SystemClock, SystemRandom};
 
 use super::failures::Cause;
@@ -35,11 +35,12 @@ pub(super) async fn produce(
             say(text)
         }
     };
+    let send = async |record| Ok(transaction.send(&topic.name, record).await.map(drop)?);
     let sent = tokio::select! {
         // Ctrl-C also ends the program at the other end of a pipe, and half of its output must not look like all of it.
         biased;
         () = interrupt.wait() => Err(CliError::InputInterrupted),
-        sent = send_all(&mut transaction, topic, &mut input, note) => sent,
+        sent = send_all(send, topic, &mut input, note) => sent,
     };
     let count = match sent {
         Ok(count) => count,
@@ -62,8 +63,9 @@ pub(super) async fn produce(
     Ok(())
 }
 
-async fn send_all(
-    transaction: &mut Transaction<'_>,
+/// Passes each record to `send`, and stops at the first problem. Returns the number of records.
+pub(super) async fn send_all(
+    mut send: impl AsyncFnMut(ProducerRecord) -> Result<(), CliError>,
     topic: &TopicDescription,
     input: &mut Input,
     note: impl Fn(&str),
@@ -76,7 +78,7 @@ async fn send_all(
                     .timestamp
                     .and_then(|time| warnings.check(location, time, SystemClock.now()))
                     .inspect(|warning| note(warning));
-                drop(transaction.send(&topic.name, record).await?);
+                send(record).await?;
                 count += 1;
             }
             Item::TooLong(location) => {

@@ -46,7 +46,8 @@ impl RecordOptions {
 
     /// Returns whether tombstones may go to other partitions than the values of their keys.
     pub(super) fn can_miss_keys(&self, topic: &TopicDescription) -> bool {
-        self.tombstones && self.partition.is_none() && topic.partitions.len() > 1
+        let is_keyed = topic.configs.iter().any(|entry| entry.name == "keyed" && entry.value == "true");
+        self.tombstones && self.partition.is_none() && topic.partitions.len() > 1 && !is_keyed
     }
 
     /// Returns an error if the partition given with `--partition` does not exist.
