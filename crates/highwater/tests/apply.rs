@@ -101,6 +101,36 @@ fn a_listed_object_is_owned_whole_and_others_stay() {
 }
 
 #[test]
+fn a_keyed_topic_keeps_its_setting_its_partitions_and_its_records() {
+    let (folder, node) = started();
+    let both =
+        "topics.accounts = { partitions = 2, config.keyed = true }\ntopics.plain = { config.keyed = false }";
+    let path = file(folder.path(), both);
+    node.stdout(&["apply", &path]);
+    assert_eq!(node.stdout(&["apply", "--allow-destructive", &path]), "nothing to change\n");
+    let exported = node.stdout(&["export"]);
+    assert!(exported.contains("config.\"retention.ms\" = -1"), "{exported}");
+    for same in [&exported, "topics.plain = {}"] {
+        assert_eq!(diff(&node, &file(folder.path(), same)), (0, String::new()));
+    }
+    for (object, cause) in [
+        ("topics.accounts = {}", "is keyed, and that cannot change"),
+        ("topics.plain.config.keyed = true", "is not keyed"),
+        ("topics.accounts = { partitions = 3, config.keyed = true }", "keeps its 2 partitions"),
+    ] {
+        let path = file(folder.path(), format!("topics.other = {{}}\n{object}"));
+        for command in [&["diff", &path][..], &["apply", "--allow-destructive", &path]] {
+            let refused = refusal(&node, command);
+            assert!(refused.contains(cause), "{refused}");
+        }
+    }
+
+    node.stdout(&["topic", "alter", "accounts", "--set", "retention.ms=1d"]);
+    node.stdout(&["apply", &file(folder.path(), both)]);
+    assert_eq!(node.stdout(&["export"]), exported);
+}
+
+#[test]
 fn whatever_can_delete_records_needs_a_flag() {
     let (folder, node) = started();
     node.stdout(&["apply", &file(folder.path(), SHOP)]);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::v1::{self, ConfigSource, TopicDescription};
 use highwater_client::{Admin, ClientError};
-use highwater_types::topic_config::DELETION_PROTECTION;
+use highwater_types::topic_config::{DELETION_PROTECTION, KEYED};
 use highwater_types::topic_name::collision_key;
 use highwater_types::{ConfigOverrides, Durability, TopicConfig};
 
@@ -56,13 +56,20 @@ pub(super) async fn plan(
             }
             (Some(topic), Some(wanted)) => {
                 let (mut change, own) = (change(Action::Alter), overrides(&topic.configs, ConfigSource::Topic));
-                resize(&mut change, topic, wanted, plan);
-                if own != wanted.config {
+                if is_keyed(&own) != is_keyed(&wanted.config) {
+                    let state = if is_keyed(&own) { "keyed" } else { "not keyed" };
+                    let advice = "correct config.keyed, or create another topic";
+                    plan.refuse(place, format!("topic {name} is {state}, and that cannot change; {advice}"));
+                    continue;
+                }
+                resize(&mut change, topic, is_keyed(&own), wanted, plan);
+                let config = as_if_created(&wanted.config, &own);
+                if own != config {
                     if defaults.is_none() {
                         defaults = Some(overrides(&admin.cluster_settings().await?, ConfigSource::Cluster));
                     }
-                    reconfigure(&mut change, topic, &own, &wanted.config);
-                    warn(&mut change, defaults.as_ref().expect("just read"), &own, &wanted.config);
+                    reconfigure(&mut change, topic, &own, &config);
+                    warn(&mut change, defaults.as_ref().expect("just read"), &own, &config);
                 }
                 plan.changes.push(change);
             }
@@ -93,7 +100,23 @@ fn create(mut change: Change, wanted: &Topic) -> Change {
     change
 }
 
-fn resize(change: &mut Change, topic: &TopicDescription, wanted: &Topic, plan: &mut Plan) {
+fn is_keyed(config: &ConfigOverrides) -> bool {
+    config.get(KEYED.name).is_some_and(|value| value == "true")
+}
+
+/// Returns the settings that a topic must have. A keyed topic is created with `retention.ms=-1` unless the file names
+/// another retention, so that is what its absence means. `keyed` stays as it is, even if it only repeats the default.
+fn as_if_created(wanted: &ConfigOverrides, own: &ConfigOverrides) -> ConfigOverrides {
+    let mut config = wanted.clone();
+    config.remove(KEYED.name);
+    config.extend(own.get(KEYED.name).map(|value| (KEYED.name.to_owned(), value.clone())));
+    if is_keyed(own) {
+        config.entry("retention.ms".to_owned()).or_insert_with(|| "-1".to_owned());
+    }
+    config
+}
+
+fn resize(change: &mut Change, topic: &TopicDescription, is_keyed: bool, wanted: &Topic, plan: &mut Plan) {
     let (name, partitions, replicas) = (&topic.name, topic.partitions.len(), topic.replication_factor);
     if let Some(wanted) = wanted.replicas.filter(|wanted| *wanted != replicas) {
         plan.refuse(&change.place, format!(
@@ -108,6 +131,10 @@ fn resize(change: &mut Change, topic: &TopicDescription, wanted: &Topic, plan: &
                 format!("topic {name} has {partitions} partitions, and cannot get fewer"),
             );
         }
+        Some(more) if more as usize > partitions && is_keyed => plan.refuse(
+            &change.place,
+            format!("topic {name} is keyed, and keeps its {partitions} partitions so that no key moves"),
+        ),
         Some(total_partitions) if total_partitions as usize > partitions => {
             change.compare("partitions", Some(partitions.to_string()), Some(total_partitions.to_string()));
             change.dangers.push("with more partitions, keys move and lose their order");
@@ -139,6 +166,9 @@ fn reconfigure(change: &mut Change, topic: &TopicDescription, own: &ConfigOverri
 
 /// Compares the values in effect, because removing `retention.ms = -1` means the default of seven days.
 fn warn(change: &mut Change, defaults: &ConfigOverrides, own: &ConfigOverrides, wanted: &ConfigOverrides) {
+    let mut defaults = defaults.clone();
+    // The cluster's defaults never remove the records of a keyed topic.
+    defaults.retain(|name, _| !is_keyed(own) || (name != "cleanup.policy" && !name.starts_with("retention.")));
     let effective = |own: &ConfigOverrides| {
         TopicConfig::from_overrides(&defaults.clone().into_iter().chain(own.clone()).collect())
     };
