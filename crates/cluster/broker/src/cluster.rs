@@ -214,6 +214,16 @@ impl Cluster {
         self.image().topic_by_name(topic).map(|topic| topic.partition_count())
     }
 
+    /// Returns whether the local metadata contains the topic with `keyed=true`.
+    pub fn is_keyed(&self, topic: &str) -> bool {
+        self.image().topic_by_name(topic).is_some_and(|topic| topic.config.is_keyed)
+    }
+
+    /// Returns the counts that a topic had before partitions were added.
+    pub fn earlier_partition_counts(&self, topic: &str) -> Vec<u32> {
+        self.image().topic_by_name(topic).map_or_else(Vec::new, |topic| topic.earlier_partition_counts.clone())
+    }
+
     /// Returns the id and the partition count of a topic.
     ///
     /// # Errors

@@ -100,6 +100,8 @@ pub enum BackupChange {
         at: TimestampMs,
         /// A point of this cluster must not have expired.
         source: RestoredFrom,
+        /// Those of the saved topic.
+        earlier_partition_counts: Vec<u32>,
     },
     /// Gives an empty cluster the topics, users, queues and settings of an image from [`crate::plan_cluster_restore`].
     RestoreCluster(Box<MetadataImage>),

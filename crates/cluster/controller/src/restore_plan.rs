@@ -56,7 +56,7 @@ pub fn plan_cluster_restore(
             at: topic.created_at,
         };
         let source = RestoredFrom { point, topic: topic.id, partitions: topic.partition_count(), with_cluster };
-        planned.evolve(restore_topic(&planned, new, source)?);
+        planned.evolve(restore_topic(&planned, new, source, &topic.earlier_partition_counts)?);
     }
     Ok(planned)
 }

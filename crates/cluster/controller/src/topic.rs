@@ -21,6 +21,8 @@ pub struct TopicRecord {
     pub config: TopicConfig,
     /// Partitions, ordered by index. Never empty. Partitions are never removed.
     pub partitions: Vec<PartitionRecord>,
+    /// The count before each addition of partitions, ascending. Lacks the additions below feature level 20.
+    pub earlier_partition_counts: Vec<u32>,
     /// Creation time, by the proposer's clock.
     pub created_at: TimestampMs,
     /// `None` unless the topic comes from a backup.

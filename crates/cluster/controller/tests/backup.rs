@@ -57,10 +57,12 @@ fn late_points_are_refused_and_only_retained_ones_are_pinned() {
             overrides: overrides(&[]),
             at: NOW,
             source,
+            earlier_partition_counts: vec![1],
         };
         assert_eq!(change(&mut state, restore).is_ok(), is_retained);
         assert_eq!(state.image().backup().pins.contains_key(&topic_id(2)), is_retained);
     }
+    assert_eq!(state.image().topic(topic_id(2)).unwrap().earlier_partition_counts, [1]);
 }
 
 #[test]
@@ -76,6 +78,25 @@ fn a_restore_continues_above_the_saved_numbers_and_replaces_no_topic_that_came_f
     let (before, after) = (saved.image(), empty.image());
     assert!(after.version() > before.version() && after.next_producer_id() > before.next_producer_id());
     assert_eq!(after.topics().filter(|topic| topic.restored_from.is_some()).count(), 19);
+}
+
+#[test]
+fn earlier_partition_counts_survive_a_restore_and_are_kept_only_if_all_nodes_know_them() {
+    for (level, expected) in [(FeatureLevel::NEWEST, vec![1, 2]), (FeatureLevel(19), Vec::new())] {
+        let (mut saved, mut empty) = (cluster(level, 3), cluster(level, 3));
+        saved.apply(&create_with(1, "t", vec![vec![NodeId(1)]], &[])).result.unwrap();
+        for partitions_before in [1, 2] {
+            let (topic, placement) = (topic_id(1), vec![vec![NodeId(1)]]);
+            saved
+                .apply(&MetadataCommand::AddPartitions { topic, partitions_before, placement })
+                .result
+                .unwrap();
+        }
+        let saved = MetadataState::restore(&saved.snapshot()).unwrap();
+        let planned = plan_cluster_restore(empty.image(), saved.image(), point(1, 0), NOW, 0).unwrap();
+        change(&mut empty, BackupChange::RestoreCluster(planned.into())).unwrap();
+        assert_eq!(empty.image().topic(topic_id(1)).unwrap().earlier_partition_counts, expected);
+    }
 }
 
 #[test]

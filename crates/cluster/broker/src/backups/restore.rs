@@ -233,6 +233,7 @@ impl Backups {
             overrides,
             at: self.clock.now(),
             source,
+            earlier_partition_counts: topic.earlier_partition_counts.clone(),
         };
         self.propose(change).await
     }

@@ -339,6 +339,7 @@ mod tests {
         let placed = PartitionRecord { replicas, phase, initial, reassignment: None, is_pinned: false };
         TopicRecord {
             restored_from: None,
+            earlier_partition_counts: Vec::new(),
             id: fixtures::id(0).topic,
             name: TopicName::new("orders").expect("a name"),
             overrides: ConfigOverrides::new(),

@@ -89,11 +89,20 @@ pub(super) fn write_change(change: &BackupChange) -> wire::ChangeBackup {
             oldest: oldest.to_string(),
             unpinned: unpinned.iter().map(write_topic).collect(),
         }),
-        BackupChange::RestoreTopic { topic, name, placement, overrides, at, source } => {
+        BackupChange::RestoreTopic {
+            topic,
+            name,
+            placement,
+            overrides,
+            at,
+            source,
+            earlier_partition_counts,
+        } => {
             let topic = write_topic(&topic);
             let placement = write_placement(&placement);
             let create = wire::CreateTopic { topic, name, placement, overrides, internal: false, at_ms: at.0 };
-            BackupKind::RestoreTopic(wire::RestoreTopic { create, source: write_source(source) })
+            let source = write_source(source);
+            BackupKind::RestoreTopic(wire::RestoreTopic { create, source, earlier_partition_counts })
         }
         BackupChange::RestoreCluster(planned) => BackupKind::RestoreCluster(encode_snapshot(&planned).into()),
     };
@@ -118,14 +127,17 @@ pub(super) fn read_change(reader: Reader, change: wire::ChangeBackup) -> Result<
             oldest: read_point(reader, &oldest)?,
             unpinned: unpinned.iter().map(|topic| reader.topic(topic)).collect::<Result<_, _>>()?,
         },
-        BackupKind::RestoreTopic(wire::RestoreTopic { create, source }) => BackupChange::RestoreTopic {
-            topic: reader.topic(&create.topic)?,
-            name: create.name,
-            placement: read_placement(&create.placement),
-            overrides: create.overrides,
-            at: TimestampMs(create.at_ms),
-            source: read_source(reader, &source)?,
-        },
+        BackupKind::RestoreTopic(wire::RestoreTopic { create, source, earlier_partition_counts }) => {
+            BackupChange::RestoreTopic {
+                topic: reader.topic(&create.topic)?,
+                name: create.name,
+                placement: read_placement(&create.placement),
+                overrides: create.overrides,
+                at: TimestampMs(create.at_ms),
+                source: read_source(reader, &source)?,
+                earlier_partition_counts,
+            }
+        }
         BackupKind::RestoreCluster(planned) => {
             BackupChange::RestoreCluster(Box::new(decode_snapshot(&planned)?))
         }

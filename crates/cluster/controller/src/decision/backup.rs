@@ -47,9 +47,17 @@ pub(super) fn change(
             }
         }
         BackupChange::Expire { oldest, unpinned } => expire(&mut records, *oldest, unpinned),
-        BackupChange::RestoreTopic { topic, name, placement, overrides, at, source } => {
+        BackupChange::RestoreTopic {
+            topic,
+            name,
+            placement,
+            overrides,
+            at,
+            source,
+            earlier_partition_counts,
+        } => {
             let new = NewTopic { id: *topic, name, placement, overrides, internal: false, at: *at };
-            effects = restore_topic(image, new, *source)?;
+            effects = restore_topic(image, new, *source, earlier_partition_counts)?;
             let is_repeated = effects.is_empty();
             if !is_repeated {
                 keep_source(&mut records, cluster, *topic, Pin { source: *source, since: version })?;
@@ -90,10 +98,13 @@ pub(crate) fn restore_topic(
     image: &MetadataImage,
     new: NewTopic<'_>,
     source: RestoredFrom,
+    earlier_partition_counts: &[u32],
 ) -> Result<Vec<Effect>, MetadataError> {
     let mut effects = create_topic::create(image, new)?.effects;
     if let [Effect::Topic(topic)] = &mut effects[..] {
-        Arc::make_mut(topic).restored_from = Some(source);
+        let topic = Arc::make_mut(topic);
+        topic.restored_from = Some(source);
+        topic.earlier_partition_counts = earlier_partition_counts.to_vec();
     }
     Ok(effects)
 }

@@ -48,6 +48,7 @@ pub(super) fn create(image: &MetadataImage, new: NewTopic<'_>) -> Result<Decisio
         overrides: ConfigOverrides::new(),
         config: TopicConfig::default(),
         partitions,
+        earlier_partition_counts: Vec::new(),
         created_at: new.at,
         restored_from: None,
     };

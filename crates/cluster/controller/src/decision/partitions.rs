@@ -46,6 +46,9 @@ pub(super) fn add(
     let added = creating(image, partitions_before, replicas, placement)?;
     let mut changed = TopicRecord::clone(current);
     changed.partitions.extend(added);
+    if image.has_level(FeatureLevel::EARLIER_PARTITION_COUNTS) {
+        changed.earlier_partition_counts.push(partitions_before);
+    }
     Ok(Decision::change(
         Outcome::PartitionsAdded { partitions: changed.partition_count() },
         Effect::Topic(Arc::new(changed)),

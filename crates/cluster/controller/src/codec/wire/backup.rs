@@ -106,6 +106,9 @@ pub(in crate::codec) struct RestoreTopic {
     pub(in crate::codec) create: CreateTopic,
     #[prost(message, required, tag = "2")]
     pub(in crate::codec) source: RestoredFrom,
+    /// Added in feature level 20.
+    #[prost(uint32, repeated, tag = "3")]
+    pub(in crate::codec) earlier_partition_counts: Vec<u32>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -96,6 +96,9 @@ pub(in crate::codec) struct Topic {
     /// Added in feature level 18.
     #[prost(message, optional, tag = "6")]
     pub(in crate::codec) restored_from: Option<RestoredFrom>,
+    /// Added in feature level 20.
+    #[prost(uint32, repeated, tag = "7")]
+    pub(in crate::codec) earlier_partition_counts: Vec<u32>,
 }
 
 #[derive(Clone, PartialEq, Message)]
