@@ -9,6 +9,8 @@ pub struct ProducerId(pub i64);
 impl ProducerId {
     /// Producer id in the batches of a non-idempotent producer.
     pub const NONE: Self = Self(-1);
+    /// Ids from here on belong to the writers of queues. The cluster assigns only lower ones.
+    pub const FIRST_OF_QUEUE_WRITERS: Self = Self(1 << 62);
 
     /// Returns whether this is the id of an idempotent producer.
     pub fn is_some(self) -> bool {

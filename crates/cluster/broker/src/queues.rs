@@ -211,6 +211,11 @@ impl Queues {
         self.cluster.image().has_level(FeatureLevel::RABBITMQ_PARITY)
     }
 
+    /// Returns whether all nodes know the tokens of `PutMessages`.
+    pub fn has_writers(&self) -> bool {
+        self.cluster.image().has_level(FeatureLevel::WRITER_TOKENS_2)
+    }
+
     /// Returns whether compaction removes records from the topic that stores a queue's messages.
     pub fn is_compacted(&self, topic: TopicId) -> bool {
         self.cluster.image().topic(topic).is_some_and(|topic| topic.config.cleanup_policy.compacts())

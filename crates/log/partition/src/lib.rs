@@ -39,6 +39,7 @@ mod transactions;
 mod validation;
 mod waiters;
 mod writer_batch;
+mod writer_retry;
 
 pub use active_producers::ActiveProducer;
 pub use append::{AppendHold, Appended, NewAppend, PendingAppend};
@@ -57,7 +58,7 @@ pub use raft_replica::AppliedHandle;
 pub use read::{Fetched, OffsetQuery, ReadFrom};
 pub use read_committed::Isolation;
 pub use retention::RetentionPass;
-pub use topic_codec::check_stored_size;
+pub use topic_codec::{check_stored_size, plain_bytes_max};
 pub use traffic::{Traffic, TrafficCounts};
 pub use transaction_state::{MarkerVerdict, OpenTransaction, TransactionState};
 pub use validation::{CheckedBatch, check_batch};

@@ -89,8 +89,8 @@ pub(crate) fn stored_bytes_max(plain_bytes: usize, config: &TopicConfig) -> usiz
 }
 
 /// Returns the size up to which an uncompressed batch is certain to fit `max.message.bytes` when it is stored. Inverse of
-/// [`stored_bytes_max`].
-pub(crate) fn plain_bytes_max(config: &TopicConfig) -> usize {
+/// `stored_bytes_max`.
+pub fn plain_bytes_max(config: &TopicConfig) -> usize {
     match codec_of(config) {
         None | Some(Compression::None) => config.max_message_bytes,
         Some(_) => config.max_message_bytes.saturating_sub(FRAME_BYTES_MAX) / 5 * 4,

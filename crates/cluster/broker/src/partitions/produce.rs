@@ -243,15 +243,12 @@ impl Produce {
         append: impl Future<Output = Result<Appended, PartitionError>> + Send + 'static,
     ) -> PendingProduce {
         let outcome = Box::pin(async move {
-            match append.await {
+            let mut outcome = append.await;
+            if let Some(sent) = &self.of_writer {
+                outcome = Box::pin(self.route.partition.outcome_for_writer(sent, outcome)).await;
+            }
+            match outcome {
                 Ok(appended) => {
-                    if appended.is_duplicate
-                        && let Some(sent) = &self.of_writer
-                    {
-                        let confirmed =
-                            Box::pin(self.route.partition.confirm_retry(sent, appended.base_offset)).await;
-                        confirmed.map_err(|error| self.failed(&error))?;
-                    }
                     self.partitions.counters.produce_us.record_time(self.began.elapsed());
                     Ok(produced(&appended, self.count))
                 }

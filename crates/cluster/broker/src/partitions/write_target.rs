@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use highwater_controller::{FeatureLevel, MetadataImage, TopicRecord};
-use highwater_partition::{KeyHome, PartitionError, check_batch, check_stored_size};
+use highwater_controller::{FeatureLevel, MetadataImage, PartitionPhase, TopicRecord};
+use highwater_partition::{KeyHome, PartitionError, check_batch, check_stored_size, plain_bytes_max};
 use highwater_records::Batch;
 use highwater_types::{PartitionIndex, TimestampMs, TopicId};
 use tokio::time::Instant;
@@ -72,6 +72,16 @@ impl WriteTarget {
     /// Returns at least 1.
     pub fn partition_count(&self) -> u32 {
         self.topic.partition_count()
+    }
+
+    /// Returns whether a partition still waits for its first leader.
+    pub fn is_new(&self, partition: u32) -> bool {
+        self.topic.partitions.get(partition as usize).is_some_and(|it| it.phase == PartitionPhase::Creating)
+    }
+
+    /// Returns the size up to which an uncompressed batch fits the topic. `None` unless all nodes split batches.
+    pub fn split_bytes(&self) -> Option<usize> {
+        self.image.has_level(FeatureLevel::WRITER_TOKENS_2).then(|| plain_bytes_max(&self.topic.config))
     }
 
     /// A node with an older version may not know the topic or all of its partitions.

@@ -39,7 +39,7 @@ pub enum FirstSequence {
     /// producer. The caller must know that the producer will not retry an earlier batch.
     Any,
     /// Any sequence, also in a new epoch, and each later one may follow it. A writer with a token has one counter for all
-    /// partitions. It has one request at a time, so a gap hides no batch.
+    /// partitions. It has one request at a time, so a gap hides no batch. A queue's writer has one batch in each epoch.
     OfWriter,
 }
 
@@ -74,6 +74,9 @@ impl Sequenced {
                 sequence: self.first,
             });
         };
+        if first == FirstSequence::OfWriter && self.producer >= ProducerId::FIRST_OF_QUEUE_WRITERS {
+            return if self.epoch > position.epoch { Ok(()) } else { Err(SequenceError::TokenUsed) };
+        }
         if self.epoch < position.epoch {
             return Err(SequenceError::Fenced {
                 producer: self.producer,
