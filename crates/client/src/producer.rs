@@ -124,10 +124,13 @@ impl Producer {
     pub async fn send(&self, topic: &str, record: ProducerRecord) -> Result<Delivery, ClientError> {
         // Let other tasks run now and then, even if the caller sends in a loop and never has to wait.
         consume_budget().await;
-        let (topic, memory) = match self.prepare_now(topic, &record) {
-            Some(prepared) => prepared,
-            None => self.prepare(topic, &record).await?,
-        };
+        if let Some((topic, memory)) = self.prepare_now(topic, &record) {
+            match self.append(&topic, &record, memory) {
+                Err(ClientError::NoSuchPartition { .. }) => {}
+                outcome => return outcome,
+            }
+        }
+        let (topic, memory) = self.prepare(topic, &record).await?;
         self.append(&topic, &record, memory)
     }
 
@@ -218,7 +221,9 @@ impl Producer {
             .partition
             .or_else(|| self.config.partitioner.partition(&topic.name, record, topic.partitions))
             .map(|partition| topic.check(partition))
-            .transpose()?;
+            .transpose()
+            // The partition may have been added since the metadata was loaded.
+            .inspect_err(|_| self.topics.expire(&topic.name))?;
         let timestamp = record.timestamp.unwrap_or_else(|| self.clock.now());
         self.accumulator.append(topic, chosen, record, timestamp, memory)
     }

@@ -134,6 +134,19 @@ async fn a_consumer_of_all_partitions_reads_those_that_are_added_from_their_firs
     assert!(matches!(beyond, ClientError::NoSuchPartition { partition: 3, .. }), "{beyond}");
 }
 
+#[tokio::test]
+async fn a_running_producer_reaches_a_partition_that_was_added_after_its_first_record() {
+    let (_node, client) = node(1).await;
+    let producer = client.producer(ProducerConfig::default()).expect("a producer");
+    let to = |partition| ProducerRecord { partition: Some(PartitionIndex(partition)), ..record(0) };
+    in_time(producer.send(TOPIC, to(0))).await.expect("buffered");
+    let more = AddPartitionsRequest { topic: TOPIC.to_owned(), total_partitions: 2, ..Default::default() };
+    in_time(client.admin().add_partitions(more)).await.expect("added");
+    in_time(in_time(producer.send(TOPIC, to(1))).await.expect("buffered").wait()).await.expect("delivered");
+    let beyond = in_time(producer.send(TOPIC, to(2))).await.err();
+    assert!(matches!(beyond, Some(ClientError::NoSuchPartition { partitions: 2, .. })), "{beyond:?}");
+}
+
 /// Retries `try_send` until the record is accepted.
 async fn send_now(producer: &Producer, record: &ProducerRecord) -> Result<(), ClientError> {
     in_time(async {

@@ -1,5 +1,8 @@
 //! Tests `InitWriter` and `Write` with a generated client.
 
+mod added_partitions;
+mod split;
+
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -10,7 +13,7 @@ use highwater_proto::v1::record_service_client::RecordServiceClient;
 use highwater_proto::v1::transaction_service_client::TransactionServiceClient;
 use highwater_server::NodeConfig;
 use tonic::Code;
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
 
 use crate::amqp_failover::cluster;
 use crate::support::clusters::leader;
@@ -48,6 +51,18 @@ async fn write(node: &TestNode, request: &v1::WriteRequest) -> Result<v1::WriteR
     let mut client = RecordServiceClient::new(node.connect().await);
     let response = soon("the write", client.write(request.clone())).await;
     response.map(tonic::Response::into_inner).map_err(|status| code(&status))
+}
+
+async fn begin_transaction(channel: Channel) -> Option<v1::TransactionHandle> {
+    let mut transactions = TransactionServiceClient::new(channel);
+    let init = v1::InitTransactionsRequest { transactional_id: "job".to_owned(), timeout_ms: 60_000 };
+    once_led(async || transactions.init_transactions(init.clone()).await).await.next
+}
+
+async fn commit(node: &TestNode, transaction: Option<v1::TransactionHandle>) {
+    let mut transactions = TransactionServiceClient::new(node.connect().await);
+    let ending = v1::EndTransactionRequest { transaction, commit: true };
+    once_led(async || transactions.end_transaction(ending.clone()).await).await;
 }
 
 async fn stored(node: &TestNode, partitions: u32) -> Vec<String> {
@@ -225,10 +240,7 @@ async fn another_users_token_and_handle_give_no_rights() {
     let writer = v1::InitWriterRequest { topic: "orders".to_owned() };
     let token =
         RecordServiceClient::new(admin.clone()).init_writer(writer.clone()).await.unwrap().into_inner().token;
-    let mut transactions = TransactionServiceClient::new(admin);
-    let init = v1::InitTransactionsRequest { transactional_id: "job".to_owned(), timeout_ms: 60_000 };
-    let transaction = once_led(async || transactions.init_transactions(init.clone()).await).await.next;
-    let within = v1::WriteRequest { transaction, ..request(&token, 1, "a") };
+    let within = v1::WriteRequest { transaction: begin_transaction(admin).await, ..request(&token, 1, "a") };
 
     let mut clerk = RecordServiceClient::new(node.channel(Client::User("clerk")).await);
     assert_eq!(clerk.init_writer(writer).await.unwrap_err().code(), Code::PermissionDenied);

@@ -20,7 +20,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 struct Known {
     topic: Arc<TopicMetadata>,
-    loaded: Instant,
+    /// `None` if the topic may have grown since.
+    loaded: Option<Instant>,
     generation: u64,
 }
 
@@ -102,6 +103,13 @@ impl TopicCache {
         known.map(|known| known.topic).ok_or_else(|| ClientError::TopicLoading { topic: name.to_owned() })
     }
 
+    /// Makes the next use of a topic query the cluster.
+    pub(crate) fn expire(&self, name: &str) {
+        if let Some(known) = self.known.write().get_mut(name) {
+            known.loaded = None;
+        }
+    }
+
     fn look_up(self: &Arc<Self>, name: &str, generation: u64) -> Result<(), ClientError> {
         let mut lookups = self.lookups.lock();
         match lookups.get(name) {
@@ -133,11 +141,11 @@ impl TopicCache {
     }
 
     fn is_fresh(&self, known: &Known) -> bool {
-        known.loaded.elapsed() < self.age_max
+        known.loaded.is_some_and(|loaded| loaded.elapsed() < self.age_max)
     }
 
     fn remember(&self, name: &str, topic: Arc<TopicMetadata>, generation: u64) -> Arc<TopicMetadata> {
-        let known = Known { topic: Arc::clone(&topic), loaded: Instant::now(), generation };
+        let known = Known { topic: Arc::clone(&topic), loaded: Some(Instant::now()), generation };
         self.known.write().insert(name.to_owned(), known);
         topic
     }

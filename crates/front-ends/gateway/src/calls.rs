@@ -3,6 +3,7 @@
 //! Their requests and responses are the messages of the gRPC API, because nodes forward them in this form. A call fails
 //! as a whole if the sender lacks one of its rights.
 
+mod added_partitions;
 pub mod authorize;
 mod compaction;
 pub mod delete_records;

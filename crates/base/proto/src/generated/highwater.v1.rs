@@ -15997,7 +15997,8 @@ pub struct WriteRequest {
     /// Name of the topic.
     #[prost(string, tag = "1")]
     pub topic: ::prost::alloc::string::String,
-    /// The records, at least one. Those of one partition must together fit into the topic's max.message.bytes.
+    /// The records, at least one. Those of one partition must together fit into the topic's max.message.bytes. In a
+    /// transaction without expected_offset, only each record must.
     #[prost(message, repeated, tag = "2")]
     pub records: ::prost::alloc::vec::Vec<NewRecord>,
     /// From InitWriter, or from the response to the writer's previous Write. However often a request is repeated, its
@@ -16355,7 +16356,7 @@ pub mod record_service_client {
         ///
         /// Each partition stores all of its records or none. If a call fails, some partitions may have theirs. Repeating it
         /// with the same token writes the rest, and returns the offsets of all. To give a call up instead, get a new token
-        /// from InitWriter.
+        /// from InitWriter. In a transaction, a partition may have a part of its records, so repeat the call or abort.
         pub async fn write(
             &mut self,
             request: impl tonic::IntoRequest<super::WriteRequest>,
@@ -16475,7 +16476,7 @@ pub mod record_service_server {
         ///
         /// Each partition stores all of its records or none. If a call fails, some partitions may have theirs. Repeating it
         /// with the same token writes the rest, and returns the offsets of all. To give a call up instead, get a new token
-        /// from InitWriter.
+        /// from InitWriter. In a transaction, a partition may have a part of its records, so repeat the call or abort.
         async fn write(
             &self,
             request: tonic::Request<super::WriteRequest>,

@@ -9,6 +9,7 @@ use highwater_types::{ErrorCode, PartitionIndex};
 use prost::Message as _;
 use tokio::time::Instant;
 
+use super::added_partitions::catch_up;
 use super::authorize::Authorize as _;
 use crate::Session;
 use crate::convert::{self, broker_error};
@@ -19,6 +20,7 @@ impl Session {
     pub async fn produce(&self, request: v1::ProduceRequest) -> Result<v1::ProduceResponse, BrokerError> {
         request.authorize(self)?;
         self.count_or_reject(convert::produce_size(&request))?;
+        catch_up(&self.broker, &request.topic, request.partition).await?;
         produce(&self.broker, &self.forwarding, self.origin, request).await
     }
 }

@@ -33,6 +33,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
 use self::partition_queue::{Answer, Event, PartitionQueues, QueuedProduce};
+use super::added_partitions::catch_up;
 use super::authorize::Authorize as _;
 use crate::Session;
 use crate::convert::{self, broker_error};
@@ -177,6 +178,10 @@ impl ProduceStream {
             self.intake = Intake::Ended(Some(error.clone()));
             return self.answer(Answer { correlation_id, result: Err(broker_error::detail(error)) }).await;
         }
+        let allowed = match allowed {
+            Ok(()) => catch_up(&self.session.broker, &request.topic, request.partition).await,
+            refused => refused,
+        };
         if let Err(error) = allowed {
             return self.answer(Answer { correlation_id, result: Err(broker_error::detail(error)) }).await;
         }

@@ -14,7 +14,6 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, StartAt};
 use highwater_proto::v1;
-use highwater_records::partition_for_key;
 use highwater_types::{Backoff, ErrorCode};
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
@@ -24,6 +23,7 @@ pub use self::newest_first::NewestFirstReader;
 pub use self::page::{Judge, Page, PageOptions, Survey};
 pub(super) use self::page_reader::{PageReader, Position, Topic};
 pub use self::topic_reader::{Start, TopicReader};
+use super::added_partitions::only_partition_of;
 use super::subscribe::position;
 use crate::{MessageLimit, Session, to};
 
@@ -115,7 +115,7 @@ impl Session {
             None => &request.partitions,
             Some(key) if request.partitions.is_empty() => {
                 let count = self.topic_to_read(&request.topic, None, 0).await?.count;
-                let partitions = [partition_for_key(key, count).0];
+                let partitions = [only_partition_of(&self.broker, &request.topic, key, count)?];
                 return TopicReader::start(self, &request.topic, &partitions, start).await;
             }
             Some(_) => {

@@ -5,6 +5,7 @@
 
 mod append_batches;
 mod delivery;
+mod partition_batches;
 mod token;
 mod topic_write;
 
@@ -18,6 +19,7 @@ use highwater_types::ErrorCode;
 use prost::Message as _;
 use tokio::time::timeout;
 
+pub use self::append_batches::append_as_node;
 use self::token::Token;
 pub use self::topic_write::{TopicWrite, WriteOutcome};
 use crate::compute::in_place;

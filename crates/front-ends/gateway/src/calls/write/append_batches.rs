@@ -9,11 +9,14 @@ use highwater_proto::internal::v1::{
     AppendBatchesRequest, AppendBatchesResponse, AppendOutcome, PartitionBatch,
 };
 use highwater_types::limits::PRODUCE_TIMEOUT_MS_DEFAULT;
+use highwater_types::topic_name::DELAYED_TOPIC;
 use highwater_types::{Offset, PartitionIndex};
 
 use super::sized;
 use crate::convert::broker_error::{detail, from_detail};
-use crate::forward::{CallKind, Forwarding, PooledClient, await_response, deadline_after, missing_result};
+use crate::forward::{
+    CallKind, Forwarding, Origin, PooledClient, await_response, deadline_after, missing_result,
+};
 use crate::{Session, convert, to};
 
 /// The base offset of each batch, in order.
@@ -34,7 +37,8 @@ impl Session {
             let bytes = batch_bytes(&request);
             self.count_or_reject(bytes)?;
             let _admitted = self.broker.partitions().admit(bytes, convert::produce_deadline(0)).await?;
-            let outcomes = append_here(&self.broker, request).await?.into_iter().map(|outcome| AppendOutcome {
+            let outcomes = append_from(&self.broker, self.origin, request).await?;
+            let outcomes = outcomes.into_iter().map(|outcome| AppendOutcome {
                 outcome: Some(match outcome {
                     Ok(offset) => Outcome::BaseOffset(offset.0),
                     Err(error) => Outcome::Error(detail(error)),
@@ -43,6 +47,23 @@ impl Session {
             Ok(AppendBatchesResponse { outcomes: outcomes.collect() })
         })
     }
+}
+
+/// Appends the only batch of a request with the node's rights, on whichever node leads its partition.
+pub fn append_as_node<'a>(
+    broker: &'a Broker,
+    forwarding: &'a Forwarding,
+    request: AppendBatchesRequest,
+) -> BoxFuture<'a, Result<Offset, BrokerError>> {
+    Box::pin(async move {
+        let [PartitionBatch { partition, .. }] = request.batches[..] else { panic!("it has one batch") };
+        let _admitted = broker.partitions().admit(batch_bytes(&request), convert::produce_deadline(0)).await?;
+        let mut outcomes = match Forwarding::target(broker, Origin::ThisNode, &request.topic, partition) {
+            Some(leader) => append_at(forwarding, &leader, request).await?,
+            None => append_from(broker, Origin::ThisNode, request).await?,
+        };
+        outcomes.pop().ok_or_else(missing_result)?
+    })
 }
 
 pub(super) async fn append_at(
@@ -62,11 +83,20 @@ pub(super) async fn append_at(
     Ok(outcomes.collect())
 }
 
-/// Holds the batches until all are validated, so that they share a write to the journal.
 pub(super) async fn append_here(
     broker: &Broker,
     request: AppendBatchesRequest,
 ) -> Result<Outcomes, BrokerError> {
+    append_from(broker, Origin::Client, request).await
+}
+
+/// Holds the batches until all are validated, so that they share a write to the journal.
+async fn append_from(
+    broker: &Broker,
+    origin: Origin,
+    request: AppendBatchesRequest,
+) -> Result<Outcomes, BrokerError> {
+    let delays_messages = origin != Origin::Client && request.topic == DELAYED_TOPIC;
     let (bytes, deadline) = (batch_bytes(&request), convert::produce_deadline(0));
     let AppendBatchesRequest { topic, topic_id, transactional_id, expected_offset, per_key, batches } = request;
     let condition = condition(expected_offset, per_key)?;
@@ -74,7 +104,8 @@ pub(super) async fn append_here(
     let within =
         (!transactional_id.is_empty()).then_some(InTransaction { id: transactional_id, is_announced: false });
     let submit = |PartitionBatch { partition, batch }| {
-        let location = broker.partitions().locate_here(&topic, PartitionIndex(partition));
+        let mut location = broker.partitions().locate_here(&topic, PartitionIndex(partition));
+        location.is_from_node = delays_messages;
         let data = ProduceData::OfWriter(batch, condition, within.clone());
         committed(broker.partitions().submit_held(location, data, deadline))
     };

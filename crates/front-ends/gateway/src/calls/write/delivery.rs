@@ -27,6 +27,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(250);
 /// The batches that are sent again after a passing failure.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Retry {
+    /// Only those for a partition that was added a moment ago.
     Never,
     Unwritten,
     /// The batches have sequences, so an unknown outcome is no obstacle.
@@ -65,8 +66,9 @@ impl Delivery<'_> {
                 match outcome {
                     Ok(offset) => _ = offsets.insert(partition, offset),
                     Err(error) => {
+                        let is_new = self.target.is_new(partition) || self.is_unheard_of(&error);
                         let error = self.judge(error, earlier);
-                        if self.retries(error.code) {
+                        if self.retries(error.code, is_new) {
                             batches.push(batch);
                         }
                         errors.insert(partition, error);
@@ -84,7 +86,7 @@ impl Delivery<'_> {
 
     /// Returns what the client should hear of a batch, given the error of its `earlier` attempt.
     fn judge(&self, mut error: BrokerError, earlier: Option<BrokerError>) -> BrokerError {
-        if is_unknown_topic(&error) && error.metadata_version < self.target.metadata_version() {
+        if self.is_unheard_of(&error) {
             error.code = ErrorCode::LeaderNotAvailable;
             error.message = "the partition's node has not heard of it yet; try again".to_owned();
         }
@@ -94,9 +96,15 @@ impl Delivery<'_> {
         }
     }
 
-    fn retries(&self, code: ErrorCode) -> bool {
+    fn is_unheard_of(&self, error: &BrokerError) -> bool {
+        is_unknown_topic(error) && error.metadata_version < self.target.metadata_version()
+    }
+
+    fn retries(&self, code: ErrorCode, is_new_partition: bool) -> bool {
         match self.retry {
-            Retry::Never => false,
+            Retry::Never => {
+                is_new_partition && matches!(code, ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable)
+            }
             Retry::Unwritten => code.is_retriable() && code != ErrorCode::Timeout,
             Retry::AlsoUnknown => code.is_retriable(),
         }

@@ -1,9 +1,11 @@
 //! A writer's token: all that decides the partitions and sequences of its next request. It gives no rights.
 //!
 //! ```text
-//! 0         1          17            25         29           33         37, big-endian, in URL-safe base64
-//! | version | topic id | producer id | sequence | partitions | murmur2 |
+//! 0         1          17            25         29           33            37        41
+//! | version | topic id | producer id | sequence | partitions | split bytes | murmur2 |
 //! ```
+//!
+//! Numbers are big-endian, and the text is URL-safe base64. Version 1 lacks the split bytes, and version 2 has them.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -13,8 +15,8 @@ use highwater_records::murmur2;
 use highwater_types::{ProducerId, Sequence, TopicId};
 use uuid::Uuid;
 
-const VERSION: u8 = 1;
-const BYTES: usize = 37;
+const BYTES: usize = 41;
+const BYTES_OF_VERSION_1: usize = 37;
 /// A partition can order only sequences that are at most 2^30 apart, and a writer may leave it out for any time.
 const SEQUENCES_PER_PRODUCER: i32 = 1 << 29;
 
@@ -26,6 +28,9 @@ pub(super) struct Token {
     pub(super) sequence: Sequence,
     /// At least 1. Keys are hashed by it, so that a retry finds its partitions although the topic has grown.
     pub(super) partitions: u32,
+    /// The size of the batches in a transaction, so that a retry splits alike although the topic's limit has risen.
+    /// `None` while older nodes may get the token.
+    pub(super) split_bytes: Option<usize>,
 }
 
 impl Token {
@@ -33,7 +38,8 @@ impl Token {
     /// passing for a retry of the other.
     pub(super) fn first(target: &WriteTarget, producer: ProducerId, random: u64) -> Self {
         let sequence = Sequence(random as i32 & i32::MAX);
-        Self { topic: target.id(), producer, sequence, partitions: target.partition_count() }
+        let (partitions, split_bytes) = (target.partition_count(), target.split_bytes());
+        Self { topic: target.id(), producer, sequence, partitions, split_bytes }
     }
 
     /// Returns whether the writer needs a new producer id to go on at `next`.
@@ -48,11 +54,14 @@ impl Token {
 
     pub(super) fn encode(self) -> String {
         let mut bytes: Vec<u8> = Vec::with_capacity(BYTES);
-        bytes.put_u8(VERSION);
+        bytes.put_u8(if self.split_bytes.is_some() { 2 } else { 1 });
         bytes.put_u128(self.topic.0.as_u128());
         bytes.put_i64(self.producer.0);
         bytes.put_i32(self.sequence.0);
         bytes.put_u32(self.partitions);
+        if let Some(split_bytes) = self.split_bytes {
+            bytes.put_u32(u32::try_from(split_bytes).expect("the size of a batch fits 32 bits"));
+        }
         let checksum = murmur2(&bytes);
         bytes.put_u32(checksum);
         URL_SAFE_NO_PAD.encode(bytes)
@@ -67,13 +76,14 @@ impl Token {
         if text.len() > 2 * BYTES {
             return None;
         }
-        let bytes: [u8; BYTES] = URL_SAFE_NO_PAD.decode(text).ok()?.try_into().ok()?;
+        let bytes = URL_SAFE_NO_PAD.decode(text).ok().filter(|bytes| bytes.len() >= BYTES_OF_VERSION_1)?;
         let mut fields = &bytes[1..];
         let token = Self {
             topic: TopicId(Uuid::from_u128(fields.get_u128())),
             producer: ProducerId(fields.get_i64()),
             sequence: Sequence(fields.get_i32()),
             partitions: fields.get_u32(),
+            split_bytes: (bytes.len() == BYTES).then(|| fields.get_u32() as usize),
         };
         let is_possible = token.producer.is_some() && token.sequence.0 >= 0 && token.partitions > 0;
         // This also compares the version and the checksum.
@@ -90,6 +100,7 @@ mod tests {
         producer: ProducerId(3),
         sequence: Sequence(i32::MAX - 1),
         partitions: 12,
+        split_bytes: Some(1000),
     };
 
     #[test]
@@ -104,6 +115,13 @@ mod tests {
             }
         }
         assert_eq!(Token::parse(&Token { partitions: 0, ..TOKEN }.encode()), None);
+    }
+
+    #[test]
+    fn a_token_of_version_1_keeps_its_text() {
+        let (text, token) =
+            ("AQAAAAAAAAAAAAAAAAAAAAcAAAAAAAAAA3____4AAAAMa6RApQ", Token { split_bytes: None, ..TOKEN });
+        assert_eq!(Token::parse(text), Some(token));
     }
 
     #[test]

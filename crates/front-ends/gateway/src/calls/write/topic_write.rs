@@ -1,19 +1,25 @@
-//! Decides the partition of each record of a request, and builds one batch for each partition.
+//! Decides the partition of each record of a request, and builds the batches.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, Condition, PendingCheck, WriteTarget};
 use highwater_proto::internal::v1::{AppendBatchesRequest, PartitionBatch};
 use highwater_proto::v1;
 use highwater_records::{BatchBuilder, Header, RecordsError, partition_for_key};
-use highwater_types::{ErrorCode, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use highwater_types::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
 use super::append_batches::condition;
 use super::delivery::{Delivery, Retry};
+use super::partition_batches::PartitionBatches;
 use super::token::Token;
 use super::{Resend, sized};
+use crate::calls::added_partitions::only_partition_of;
 use crate::{Session, convert};
+
+/// Each split costs memory and a round of replication. This is enough for 4 MiB in batches of 1 KiB.
+const SPLITS_MAX: usize = 4096;
 
 /// The records of one request on their way to a topic. Nothing is written before [`TopicWrite::finish`].
 pub struct TopicWrite {
@@ -29,7 +35,10 @@ pub struct TopicWrite {
     hashed_partitions: u32,
     /// Records without a key stay together, and so keep their order.
     keyless_partition: u32,
-    builders: BTreeMap<u32, BatchBuilder>,
+    /// `None` if each partition must store all of its records or none.
+    split_bytes: Option<usize>,
+    splits: usize,
+    batches: BTreeMap<u32, PartitionBatches>,
     /// Of each record.
     partitions: Vec<u32>,
 }
@@ -39,13 +48,22 @@ pub struct WriteOutcome {
     /// The next token, which is empty if the request had none, or the reason why records lack an offset.
     pub result: Result<String, BrokerError>,
     partitions: Vec<u32>,
-    base_offsets: BTreeMap<u32, Offset>,
+    /// Of the batches that are written, by partition.
+    offsets: BTreeMap<u32, Vec<Range<i64>>>,
 }
 
 /// The batches of a request, and the checks that must pass before any of them is sent.
 struct Built {
-    batches: Vec<PartitionBatch>,
+    rounds: Vec<Round>,
     checks: Vec<(u32, PendingCheck)>,
+}
+
+/// At most one batch for each partition. A partition allows gaps in the sequences, so it would accept a later batch in
+/// place of one that has failed. A round is therefore sent only after the one before it is written.
+#[derive(Default)]
+struct Round {
+    batches: Vec<PartitionBatch>,
+    record_counts: BTreeMap<u32, i32>,
 }
 
 impl TopicWrite {
@@ -59,6 +77,10 @@ impl TopicWrite {
         let hashed_partitions = token.map_or(target.partition_count(), |token| token.partitions);
         let seed = token.map_or_else(|| session.broker.random().next_u64(), Token::seed);
         let condition = condition(request.expected_offset, request.per_key)?;
+        let may_split = request.transaction.is_some() && condition.is_none();
+        let split_bytes = token.filter(|_| may_split).and_then(|token| token.split_bytes);
+        // If the topic's limit has fallen, the leader would refuse the token's size, also in a retry.
+        let split_bytes = split_bytes.map(|bytes| bytes.min(target.split_bytes().unwrap_or(bytes)));
         let mut write = Self {
             now: session.broker.clock().latest(),
             has_client_time: false,
@@ -70,7 +92,9 @@ impl TopicWrite {
             resend,
             hashed_partitions,
             keyless_partition: partition_for_key(&seed.to_le_bytes(), hashed_partitions).0,
-            builders: BTreeMap::new(),
+            split_bytes,
+            splits: 0,
+            batches: BTreeMap::new(),
             partitions: Vec::with_capacity(request.records.len()),
         };
         request.records.into_iter().try_for_each(|record| write.push(record))?;
@@ -81,6 +105,10 @@ impl TopicWrite {
     pub fn push(&mut self, record: v1::NewRecord) -> Result<(), BrokerError> {
         let partition = match (record.partition, &record.key) {
             (Some(partition), _) => partition,
+            // The condition would not see the key's records in another partition.
+            (None, Some(key)) if self.condition.is_some() => {
+                only_partition_of(&self.session.broker, self.target.name(), key, self.hashed_partitions)?
+            }
             (None, Some(key)) => partition_for_key(key, self.hashed_partitions).0,
             (None, None) => self.keyless_partition,
         };
@@ -93,10 +121,18 @@ impl TopicWrite {
             record.headers.into_iter().map(|header| Header::new(header.key, header.value)).collect();
         self.has_client_time |= record.timestamp_ms.is_some();
         let timestamp = record.timestamp_ms.map_or(self.now, TimestampMs);
-        let builder = self.builders.entry(partition).or_default();
-        builder
-            .append(record.key.as_deref(), record.value.as_deref(), &headers, timestamp)
-            .map_err(no_batch)?;
+        let (batches, content) =
+            (self.batches.entry(partition).or_default(), (record.key.as_deref(), record.value.as_deref()));
+        let before = batches.builders.len().max(1);
+        batches.append(content, &headers, timestamp, self.split_bytes).map_err(no_batch)?;
+        self.splits += batches.builders.len() - before;
+        if self.splits > SPLITS_MAX {
+            let message = format!(
+                "nothing was written: the records need more than {SPLITS_MAX} batches of the topic's \
+                 max.message.bytes, so send fewer at a time"
+            );
+            return Err(BrokerError::new(ErrorCode::MessageTooLarge, message));
+        }
         self.partitions.push(partition);
         Ok(())
     }
@@ -108,10 +144,12 @@ impl TopicWrite {
     pub fn finish(mut self) -> BoxFuture<'static, Result<WriteOutcome, BrokerError>> {
         Box::pin(async move {
             self.check_partitions()?;
-            let bytes: usize = self.builders.values().map(BatchBuilder::size_in_bytes).sum();
+            let bytes: usize = self.builders().map(BatchBuilder::size_in_bytes).sum();
             self.session.count_or_reject(bytes)?;
             let next_token = self.next_token().await?;
-            let Built { batches, checks } = sized(bytes, || self.build())?;
+            let has_several = self.builders().any(|builder| builder.record_count() > 1);
+            let advise = |error| if has_several { advise_on_size(error) } else { error };
+            let Built { rounds, checks } = sized(bytes, || self.build()).map_err(advise)?;
             let _admitted = self.session.broker.partitions().admit(bytes, convert::produce_deadline(0)).await?;
             for (partition, check) in checks {
                 check.await.map_err(|error| self.unwritten(partition, error))?;
@@ -129,14 +167,25 @@ impl TopicWrite {
                 per_key: matches!(self.condition, Some(Condition::KeysUnchangedSince(_))),
                 batches: Vec::new(),
             };
-            let delivery = Delivery { session: &self.session, target: &self.target, envelope, retry };
-            let (base_offsets, error) = delivery.run(batches).await;
-            Ok(WriteOutcome {
-                result: error.map_or(Ok(next_token), |error| Err(self.blame_clocks(error))),
-                partitions: self.partitions,
-                base_offsets,
-            })
+            let (mut offsets, mut result) = (BTreeMap::<u32, Vec<_>>::new(), Ok(next_token));
+            for Round { batches, record_counts } in rounds {
+                let (session, target, envelope) = (&self.session, &self.target, envelope.clone());
+                let (base_offsets, error) = Delivery { session, target, envelope, retry }.run(batches).await;
+                for (partition, base) in base_offsets {
+                    let end = base.plus(record_counts[&partition].into());
+                    offsets.entry(partition).or_default().push(base.0..end.0);
+                }
+                if let Some(error) = error {
+                    result = Err(advise(self.blame_clocks(error)));
+                    break;
+                }
+            }
+            Ok(WriteOutcome { result, partitions: self.partitions, offsets })
         })
+    }
+
+    fn builders(&self) -> impl Iterator<Item = &BatchBuilder> {
+        self.batches.values().flat_map(|batches| &batches.builders)
     }
 
     /// If a leader refuses this node's time, the request is not at fault, and another node can serve it.
@@ -149,7 +198,7 @@ impl TopicWrite {
     }
 
     fn check_partitions(&self) -> Result<(), BrokerError> {
-        match (self.builders.len(), self.condition) {
+        match (self.batches.len(), self.condition) {
             (0, _) => Err(BrokerError::invalid_request("the request holds no records")),
             (2.., Some(_)) => Err(BrokerError::invalid_request(
                 "with expected_offset, all records must go to one partition: give them one key, or name the partition",
@@ -160,13 +209,14 @@ impl TopicWrite {
 
     async fn next_token(&self) -> Result<String, BrokerError> {
         let Some(token) = self.token else { return Ok(String::new()) };
-        let longest = self.builders.values().map(BatchBuilder::record_count).max().unwrap_or(1);
-        let sequence = token.sequence.plus(i32::try_from(longest).expect("a batch's records fit 31 bits"));
+        let longest = self.batches.values().map(PartitionBatches::record_count).max().unwrap_or(1);
+        let sequence = token.sequence.plus(i32::try_from(longest).expect("a request's records fit 31 bits"));
         let producer = match token.is_used_up_at(sequence) {
             true => self.session.broker.producer_ids().allocate().await?.id,
             false => token.producer,
         };
-        Ok(Token { producer, sequence, partitions: self.target.partition_count(), ..token }.encode())
+        let (partitions, split_bytes) = (self.target.partition_count(), self.target.split_bytes());
+        Ok(Token { producer, sequence, partitions, split_bytes, ..token }.encode())
     }
 
     fn build(&mut self) -> Result<Built, BrokerError> {
@@ -176,27 +226,29 @@ impl TopicWrite {
             (None, _) => (ProducerId::NONE, ProducerEpoch(-1), Sequence::NONE),
         };
         // For a single batch, the leader's check comes early enough.
-        let checks_first = self.resend == Resend::WholeRequest && self.builders.len() > 1;
-        let mut batches = Vec::with_capacity(self.builders.len());
-        let mut checks = Vec::new();
-        for (partition, builder) in std::mem::take(&mut self.builders) {
-            let mut builder = builder.transactional(self.transaction.is_some());
-            let batch = builder.build_smallest_as(id, epoch, sequence).map_err(no_batch)?;
-            if checks_first {
-                let partitions = self.session.broker.partitions();
-                let checked = partitions.check_write(
-                    &self.target,
-                    PartitionIndex(partition),
-                    &batch,
-                    self.now,
-                    convert::produce_deadline(0),
-                );
-                let pending = checked.map_err(|error| self.unwritten(partition, error))?;
-                checks.extend(pending.map(|check| (partition, check)));
+        let checks_first = self.resend == Resend::WholeRequest && self.builders().nth(1).is_some();
+        let (mut rounds, mut checks) = (Vec::<Round>::new(), Vec::new());
+        for (partition, PartitionBatches { builders, .. }) in std::mem::take(&mut self.batches) {
+            rounds.resize_with(rounds.len().max(builders.len()), Round::default);
+            let mut sequence = sequence;
+            for (round, builder) in rounds.iter_mut().zip(builders) {
+                let mut builder = builder.transactional(self.transaction.is_some());
+                let batch = builder.build_smallest_as(id, epoch, sequence).map_err(no_batch)?;
+                if checks_first {
+                    let (index, deadline) = (PartitionIndex(partition), convert::produce_deadline(0));
+                    let partitions = self.session.broker.partitions();
+                    let checked = partitions.check_write(&self.target, index, &batch, self.now, deadline);
+                    let pending = checked.map_err(|error| self.unwritten(partition, error))?;
+                    checks.extend(pending.map(|check| (partition, check)));
+                }
+                if self.token.is_some() {
+                    sequence = sequence.plus(batch.record_count());
+                }
+                round.record_counts.insert(partition, batch.record_count());
+                round.batches.push(PartitionBatch { partition, batch: batch.into_bytes() });
             }
-            batches.push(PartitionBatch { partition, batch: batch.into_bytes() });
         }
-        Ok(Built { batches, checks })
+        Ok(Built { rounds, checks })
     }
 
     fn unwritten(&self, partition: u32, error: BrokerError) -> BrokerError {
@@ -209,12 +261,13 @@ impl TopicWrite {
 impl WriteOutcome {
     /// Returns the place of each record, in the order of the request.
     pub fn records(&self) -> impl Iterator<Item = v1::WrittenRecord> {
-        let mut next = self.base_offsets.clone();
+        let mut left: BTreeMap<_, _> = self
+            .offsets
+            .iter()
+            .map(|(partition, batches)| (*partition, batches.iter().cloned().flatten()))
+            .collect();
         self.partitions.iter().map(move |&partition| {
-            let offset = next.get_mut(&partition).map(|next| {
-                next.0 += 1;
-                next.0 - 1
-            });
+            let offset = left.get_mut(&partition).and_then(Iterator::next);
             v1::WrittenRecord { partition, offset }
         })
     }
@@ -227,4 +280,13 @@ impl WriteOutcome {
 
 fn no_batch(error: RecordsError) -> BrokerError {
     BrokerError::new(error.code(), format!("nothing was written: {error}"))
+}
+
+/// For a request that has a batch with several records.
+fn advise_on_size(mut error: BrokerError) -> BrokerError {
+    if error.code == ErrorCode::MessageTooLarge {
+        error.message += "; a partition stores its records of a request together, so send fewer at a time, or use a \
+                          transaction without expected_offset, in which only each record must fit";
+    }
+    error
 }
