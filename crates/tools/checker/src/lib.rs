@@ -3,8 +3,8 @@
 //! `highwater tour` and the crash, chaos and simulation tests use this crate. A [`History`] tracks which
 //! records were sent, acknowledged, rejected and read. A [`GroupHistory`] tracks the assignments, processed
 //! records and commits of a consumer group. A [`QueueHistory`] tracks the messages of a queue and its workers, a
-//! [`TableHistory`] the keys of a compacted topic, and a [`TransactionHistory`] the outcomes of transactions.
-//! Together, they detect violations of these guarantees:
+//! [`TableHistory`] the keys of a compacted topic, a [`KeyHistory`] the calls on single keys of a keyed topic, and a
+//! [`TransactionHistory`] the outcomes of transactions. Together, they detect violations of these guarantees:
 //!
 //! | guarantee | violation |
 //! | --- | --- |
@@ -27,11 +27,13 @@
 //! | the length of a queue is the number of its messages | [`Violation::WrongLength`] |
 //! | a key that was deleted from a compacted topic stays deleted | [`Violation::KeyReturned`] |
 //! | readers get only committed transactions, and all their records | [`Violation::UncommittedRead`], [`Violation::Torn`] |
+//! | a write that expects its key to be unchanged succeeds exactly if it is | [`Violation::WrongCondition`] |
 //!
 //! This crate performs no I/O and has no clock. It trusts neither the cluster nor the client.
 
 mod group;
 mod history;
+mod key;
 mod offset_set;
 mod queue;
 mod record_id;
@@ -41,6 +43,7 @@ mod transaction;
 
 pub use group::{GroupHistory, GroupStats, GroupViolation};
 pub use history::{Floor, History, ReadBatch, Reader, RecordStats};
+pub use key::{Cleanup, KeyHistory, KeyRead, KeyRecord, Moment};
 pub use queue::{Delivery, KnownLength, MessageOutcome, QueueHistory, QueueStats, QueueViolation};
 pub use record_id::RecordId;
 pub use report::{Report, Violation};

@@ -67,11 +67,13 @@ pub enum Violation {
     UncommittedRead,
     /// Only some records of a transaction are committed.
     Torn,
+    /// A write with a condition per key was stored although its key had changed, or was refused without a cause.
+    WrongCondition,
 }
 
 impl Violation {
     /// All kinds of violations.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         Self::Lost,
         Self::Duplicated,
         Self::Reordered,
@@ -99,6 +101,7 @@ impl Violation {
         Self::NotErased,
         Self::UncommittedRead,
         Self::Torn,
+        Self::WrongCondition,
     ];
 
     /// Returns a short name for tables and log messages.
@@ -109,6 +112,7 @@ impl Violation {
             Self::NotErased => "not erased",
             Self::UncommittedRead => "uncommitted record read",
             Self::Torn => "torn transaction",
+            Self::WrongCondition => "condition misjudged",
             Self::Duplicated => "duplicated",
             Self::Reordered => "out of order",
             Self::OffsetConflict => "two records at one offset",
