@@ -120,6 +120,7 @@ fn mix_for(mutant: Mutant) -> Option<StubLoad> {
         Mutant::WriteRepeats | Mutant::PollCommitsAhead => Some(StubLoad::Group),
         Mutant::ExpectedOffsetIgnoresInFlight => Some(StubLoad::Race),
         Mutant::LeaseLostInFailover => Some(StubLoad::Work),
+        Mutant::KeyIgnoresInFlight => Some(StubLoad::Keys),
         _ => None,
     }
 }
@@ -195,6 +196,7 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         Mutant::DelayClaimed => vec![FaultKind::ClockJump],
         Mutant::WriteRepeats
         | Mutant::ExpectedOffsetIgnoresInFlight
+        | Mutant::KeyIgnoresInFlight
         | Mutant::PollCommitsAhead
         | Mutant::LeaseLostInFailover => vec![FaultKind::Restart],
         Mutant::LateBatchAdmitted => vec![FaultKind::SlowLink],

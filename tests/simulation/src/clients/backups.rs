@@ -89,7 +89,13 @@ fn lost_object(bucket: &SimBucket) -> Option<String> {
 /// Returns the offset that the copy must reach.
 async fn restore(shared: &Shared, client: &Client, name: &str) -> Offset {
     let source = TopicPartition { topic: SOURCE.to_owned(), partition: PARTITION };
-    let (admin, acknowledged) = (client.admin(), shared.history.lock().acknowledged_end(&source));
+    let acknowledged = shared.history.lock().acknowledged_end(&source);
+    if restore_as(shared, client, SOURCE, name).await { acknowledged } else { Offset::ZERO }
+}
+
+/// Restores a topic from a new point. Returns whether the copy must have all that was acknowledged before the call.
+pub(super) async fn restore_as(shared: &Shared, client: &Client, topic: &str, name: &str) -> bool {
+    let admin = client.admin();
     let mut create = v1::CreateRestorePointRequest::default();
     loop {
         if let Ok(Ok(answer)) = timeout(CALL_TIMEOUT, admin.create_restore_point(&create)).await {
@@ -101,15 +107,15 @@ async fn restore(shared: &Shared, client: &Client, name: &str) -> Offset {
         sleep(PAUSE).await;
     }
     let request =
-        v1::RestoreTopicRequest { topic: SOURCE.to_owned(), new_name: name.to_owned(), ..Default::default() };
+        v1::RestoreTopicRequest { topic: topic.to_owned(), new_name: name.to_owned(), ..Default::default() };
     loop {
         match timeout(CALL_TIMEOUT, admin.restore_topic(&request)).await {
             Ok(Ok(v1::RestoreTopicResponse { restore: Some(restore) }))
                 if restore.stale_partitions == 0 && shared.has_right_clocks =>
             {
-                return acknowledged;
+                return true;
             }
-            _ if admin.describe_topic(name, false).await.is_ok() => return Offset::ZERO,
+            _ if admin.describe_topic(name, false).await.is_ok() => return false,
             _ => sleep(PAUSE).await,
         }
     }

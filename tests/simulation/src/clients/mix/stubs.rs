@@ -4,6 +4,7 @@
 //! load ends with a write after the faults, which must reach its readers.
 
 mod copier;
+mod keys;
 mod members;
 mod reader;
 mod registrars;
@@ -48,11 +49,16 @@ pub(crate) enum StubLoad {
     Work,
     /// Producers that register and delete schemas, and write to a topic that validates them.
     Schemas,
+    /// Clients that read, watch and write single keys of a keyed topic.
+    Keys,
 }
 
 impl StubLoad {
-    /// Any 20 seeds in a row have each load, with and without the queue that every fourth seed has.
+    /// Any 20 seeds in a row have each load. The periods differ from those of the mix's features, so that all meet.
     pub(crate) fn of_seed(seed: u64) -> Self {
+        if seed % 7 == 3 {
+            return Self::Keys;
+        }
         [Self::Group, Self::Copy, Self::Race, Self::Work, Self::Schemas][(seed / 4 % 5) as usize]
     }
 }
@@ -64,6 +70,7 @@ pub(super) async fn prepare(calls: &Calls<'_>) {
         StubLoad::Copy => &[(INPUT, INPUT_PARTITIONS), (OUTPUT, 1)],
         StubLoad::Race => &[(EVENTS, 1)],
         StubLoad::Schemas => return registrars::prepare(calls).await,
+        StubLoad::Keys => return keys::prepare(calls).await,
         StubLoad::Work => {
             let admin = calls.client.admin();
             calls.until_ok(|| admin.create_queue(NewQueue::new(QUEUE))).await;
@@ -96,6 +103,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             StubLoad::Race => writers::race(&stub).await,
             StubLoad::Work => workers::run(&stub).await,
             StubLoad::Schemas => registrars::run(&stub).await,
+            StubLoad::Keys => keys::run(&stub).await,
         };
         if let Err(Problem(violation, what)) = outcome {
             shared.add(violation, what);

@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
+use super::StubLoad;
 use crate::clients::Shared;
 use crate::clients::mix::{Calls, LENGTH, Problem, RETRY_INTERVAL};
 use crate::machine::name_of;
@@ -29,6 +30,8 @@ use crate::seeded_random::SeededRandom;
 
 /// Longer than an election.
 const DEADLINE: Duration = Duration::from_secs(2);
+/// A key needs many calls during the faults, so its clients turn to another node sooner.
+const KEYS_DEADLINE: Duration = Duration::from_millis(900);
 /// Ends a call while the node works on it.
 const SHORT_DEADLINE_MS: Range<u64> = 5..60;
 /// Clients behave for the last part of the load, so that a seed need not wait for abandoned leases after it.
@@ -54,6 +57,8 @@ pub(super) struct Attempt {
     sent_at: Duration,
     /// True if no earlier attempt can have had an effect.
     pub(super) is_first: bool,
+    /// True if a copy of the request will be sent later.
+    pub(super) is_replayed: bool,
 }
 
 /// The request of a unary method.
@@ -131,8 +136,8 @@ impl<'a> Stub<'a> {
         refusals: &[ErrorCode],
     ) -> Result<(Option<C::Response>, Attempt), Problem> {
         let mut is_first = true;
-        let answer = loop {
-            let attempt = Attempt { node: self.any_node(), sent_at: now(), is_first };
+        let mut answer = loop {
+            let attempt = Attempt { node: self.any_node(), sent_at: now(), is_first, is_replayed: false };
             let status = match self.send(attempt.node, request).await {
                 Ok(response) => break (Some(response), attempt),
                 Err(status) => status,
@@ -161,6 +166,7 @@ impl<'a> Stub<'a> {
         // A copy of InitTransactions rightly fences the producer.
         if C::METHOD != v1::InitTransactionsRequest::METHOD && self.misbehaves(8) {
             self.replay(format!("{who}: a late copy of {} {}", C::METHOD, answer.1), request.clone());
+            answer.1.is_replayed = true;
         }
         Ok(answer)
     }
@@ -177,6 +183,7 @@ impl<'a> Stub<'a> {
     async fn send<C: Call>(&self, node: u64, message: &C) -> Result<C::Response, Status> {
         let deadline = match self.misbehaves(20) {
             true => Duration::from_millis(self.chance.within(SHORT_DEADLINE_MS)),
+            false if self.shared.load.stubs == StubLoad::Keys => KEYS_DEADLINE,
             false => DEADLINE,
         };
         let mut request = Request::new(message.clone());
