@@ -52,8 +52,21 @@ def test_markers_aborted_and_open_records_hide_no_committed_one(node, api):
             end()
     pages = list(api.pages("/topics/transactional/records", newest_first=True))
     assert [record["value"] for page in pages for record in page["records"]] == ["committed"] * 200
-    assert pages[0]["held_back"] == "1"
+    assert {page["held_back"] for page in pages} == {"1"}
     producer.abort_transaction()
+
+
+def test_the_last_page_still_says_what_the_first_one_found_held_back(api):
+    api.post("/topics", name="held", partitions=2, configs={"keyed": "true"})
+    api.write("/topics/held", "ab", key="ada")
+    handle = api.wait_for_success("POST", "/transactions/held/init", json={"timeout_ms": 60000})["next"]
+    token = api.post("/topics/held/writers")["token"]
+    api.post("/topics/held/records", transaction=handle, token=token, records=[{"key": "ada", "value": "c"}])
+    readers = [api.pages("/topics/held/records", newest_first=True, limit=1, **key) for key in [{}, {"key": "ada"}]]
+    assert [next(pages)["held_back"] for pages in readers] == ["1", "1"]
+    api.post("/end-transaction", transaction=handle, commit=True)
+    wait_for("the commit is visible", lambda: newest(api, "/topics/held") == ["c", "b", "a"])
+    assert [list(pages)[-1]["held_back"] for pages in readers] == ["1", "1"]
 
 
 def test_compaction_and_deletion_leave_the_remaining_records(node, api):

@@ -57,6 +57,9 @@ pub(super) struct BackwardCursor {
     /// Always set. Without it, the cursor after the oldest record would look like any other.
     #[prost(bool, tag = 10)]
     pub(super) is_backward: bool,
+    /// The most that an earlier page has found behind open transactions.
+    #[prost(uint64, tag = 13)]
+    pub(super) held_back: u64,
 }
 
 impl Cursor {

@@ -37,6 +37,8 @@ pub struct NewestFirstReader {
     session: Session,
     topic: Topic,
     places: Vec<Place>,
+    /// The reader never returns to what was held back, so each later page must report it too.
+    held_back: u64,
 }
 
 /// The outcome of one fetch.
@@ -63,7 +65,7 @@ impl NewestFirstReader {
         cursor: &'a str,
     ) -> BoxFuture<'a, Result<Self, BrokerError>> {
         Box::pin(async move {
-            let BackwardCursor { topic_id, partitions, ends, time_steps_ms, .. } =
+            let BackwardCursor { topic_id, partitions, ends, time_steps_ms, held_back, .. } =
                 BackwardCursor::parse(cursor)?;
             check_size(partitions.len())?;
             let topic = Topic { name: name.to_owned(), id: topic_id };
@@ -74,7 +76,7 @@ impl NewestFirstReader {
                     time_ms = time_ms.wrapping_add(step_ms);
                     Place { time_max: TimestampMs(time_ms), end: Offset(end), partition }
                 });
-            Ok(Self::new(session, topic, places.collect()))
+            Ok(Self { held_back, ..Self::new(session, topic, places.collect()) })
         })
     }
 
@@ -82,7 +84,7 @@ impl NewestFirstReader {
         // A client can name a partition twice.
         places.sort_by_key(|place| place.partition);
         places.dedup_by_key(|place| place.partition);
-        Self { session: session.clone(), topic, places }
+        Self { session: session.clone(), topic, places, held_back: 0 }
     }
 
     /// Returns the next older records. The error of a partition fails the call only if there is no progress in another
@@ -98,6 +100,8 @@ impl NewestFirstReader {
             self.places = merge.finish(&self.topic.name, &mut page);
             // The order keeps the steps between the times in the cursor small.
             self.places.sort();
+            self.held_back = self.held_back.max(page.held_back);
+            page.held_back = self.held_back;
             page.unless_stuck()
         })
     }
@@ -114,6 +118,7 @@ impl NewestFirstReader {
             ends: self.places.iter().map(|place| place.end.0).collect(),
             time_steps_ms: self.places.iter().map(step_ms).collect(),
             is_backward: true,
+            held_back: self.held_back,
         };
         cursor.to_text()
     }
@@ -186,7 +191,7 @@ impl NewestFirstReader {
     }
 
     fn fetch(&self, merge: &Merge, lane: usize, window: Window) -> BoxFuture<'_, Fetched> {
-        let Self { session, topic, places } = self;
+        let Self { session, topic, places, .. } = self;
         let partition = places[lane].partition;
         let offsets = window.last_of(merge.unread(lane));
         let max_bytes = window.fetch_bytes();
