@@ -22,6 +22,7 @@ impl<'a> ClusterView<'a> {
             fn is_drained(node: NodeId) -> bool;
     fn is_out_of_touch() -> bool;
             fn topic_name(topic: TopicId) -> Option<String>;
+        fn is_keyed(topic: &str) -> bool;
             fn kafka_brokers(listener: KafkaListener) -> Vec<KafkaBroker>;
             fn kafka_broker(node: NodeId, listener: KafkaListener) -> Option<KafkaBroker>;
             async fn wait_for_version(version: u64) -> Result<(), BrokerError>;

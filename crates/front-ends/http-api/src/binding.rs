@@ -9,6 +9,7 @@ use http::{Method, Uri};
 use percent_encoding::percent_decode_str;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
 use serde::de::DeserializeSeed;
+use serde_json::json;
 
 use crate::failure::Failure;
 use crate::json_text::count_values;
@@ -112,6 +113,12 @@ fn parse_text(field: &FieldDescriptor, text: &str) -> Result<Value, Failure> {
         Kind::Uint32 => (text.parse().ok().map(Value::U32), "a whole number from 0 to 4294967295"),
         Kind::Uint64 => (text.parse().ok().map(Value::U64), "a whole number from 0 on"),
         Kind::Int64 => (text.parse().ok().map(Value::I64), "a whole number"),
+        Kind::Bytes => {
+            // Takes the same forms of base64 as a body. A plus sign that was not escaped has become a space.
+            let json = json!({ field.name(): text.replace(' ', "+") });
+            let message = DynamicMessage::deserialize(field.parent_message().clone(), json).ok();
+            (message.map(|message| message.get_field(field).into_owned()), "base64")
+        }
         Kind::Enum(values) => {
             choices = values.values().map(|value| value.name().to_owned()).collect::<Vec<_>>().join(" or ");
             let value = values.get_value_by_name(text).or_else(|| values.get_value(text.parse().ok()?));

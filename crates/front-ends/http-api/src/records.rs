@@ -3,6 +3,8 @@
 mod decoder;
 mod field;
 mod filter;
+mod key;
+mod newest_of_key;
 mod reader;
 mod search;
 mod start;

@@ -10992,6 +10992,10 @@ pub struct WriteRecordsRequest {
     /// Writes only if the first record gets this offset. All records must go to one partition.
     #[prost(int64, optional, tag = "5")]
     pub expected_offset: ::core::option::Option<i64>,
+    /// For a topic with keyed=true: writes unless one of the records' keys has a record at or after "expected_offset".
+    /// Pass "next_offset" of the page that the decision rests on, or 0 if the keys must be new.
+    #[prost(bool, tag = "6")]
+    pub per_key: bool,
 }
 /// The acknowledged records.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11021,6 +11025,13 @@ pub struct WriteRecordRequest {
     /// Writes only if the record gets this offset.
     #[prost(int64, optional, tag = "5")]
     pub expected_offset: ::core::option::Option<i64>,
+    /// For a topic with keyed=true: writes unless the key has a record at or after "expected_offset". Pass "next_offset"
+    /// of the page that the decision rests on, or 0 if the key must be new.
+    #[prost(bool, tag = "6")]
+    pub per_key: bool,
+    /// The key as bytes, instead of "key".
+    #[prost(bytes = "bytes", optional, tag = "7")]
+    pub key_base64: ::core::option::Option<::prost::bytes::Bytes>,
 }
 /// Position of a record.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11076,6 +11087,17 @@ pub struct ReadRecordsRequest {
     /// Adds the JSON of keys and values that name a schema. The conditions then see that JSON too.
     #[prost(bool, tag = "13")]
     pub decode: bool,
+    /// Instead of "key": only records whose stored key has these bytes.
+    #[prost(bytes = "bytes", optional, tag = "14")]
+    pub key_base64: ::core::option::Option<::prost::bytes::Bytes>,
+    /// For a topic with keyed=true: reads the key through the index, and fails where that is not possible. "key" then
+    /// names the stored bytes, also with "decode". The cursor keeps the key.
+    #[prost(bool, tag = "15")]
+    pub only_key: bool,
+    /// Like "only_key", but returns only the key's newest record, which can be a tombstone. With the cursor, returns the
+    /// newest record that has been written since.
+    #[prost(bool, tag = "16")]
+    pub only_latest: bool,
 }
 /// Follows a topic with server-sent events. The data of an event is a RecordPage, and its id is the cursor, so
 /// "Last-Event-ID" resumes on any node. The event "failure" has an error, and ends the stream.
@@ -11112,6 +11134,17 @@ pub struct TailRecordsRequest {
     /// Adds the JSON of keys and values that name a schema. The conditions then see that JSON too.
     #[prost(bool, tag = "10")]
     pub decode: bool,
+    /// Instead of "key": only records whose stored key has these bytes.
+    #[prost(bytes = "bytes", optional, tag = "11")]
+    pub key_base64: ::core::option::Option<::prost::bytes::Bytes>,
+    /// For a topic with keyed=true: follows the key through the index, and fails where that is not possible. "key" then
+    /// names the stored bytes, also with "decode". The cursor keeps the key.
+    #[prost(bool, tag = "12")]
+    pub only_key: bool,
+    /// Like "only_key", but an event has only the key's newest record. "from" is then "earliest" by default, so the
+    /// stream begins with the current value.
+    #[prost(bool, tag = "13")]
+    pub only_latest: bool,
 }
 /// Reads a time as the command line does, with the node's clock.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11143,18 +11176,24 @@ pub struct RecordPage {
     /// Number of readable offsets after the cursor, in the partitions that could be read.
     #[prost(uint64, tag = "4")]
     pub remaining: u64,
-    /// Whether all readable records have been examined.
+    /// Whether all records that were acknowledged before the request have been examined, except for those that
+    /// "held_back" counts.
     #[prost(bool, tag = "5")]
     pub is_at_end: bool,
     /// Why partitions could not be read. The cursor keeps their positions.
     #[prost(message, repeated, tag = "6")]
     pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
-    /// Number of further offsets that cannot be read or searched until an open transaction ends.
+    /// Number of further offsets that cannot be read or searched until an open transaction ends. For a key that is
+    /// read through the index, it is 0 unless the key has a record there.
     #[prost(uint64, tag = "7")]
     pub held_back: u64,
     /// Set if a search with "decode" may have missed records, because it could not decode them. Names the first reason.
     #[prost(string, optional, tag = "8")]
     pub decode_warning: ::core::option::Option<::prost::alloc::string::String>,
+    /// Where the cursor stands, if it goes forward in a single partition, as for a key of a topic with keyed=true. At the
+    /// end, this is the "expected_offset" for a write.
+    #[prost(int64, optional, tag = "9")]
+    pub next_offset: ::core::option::Option<i64>,
 }
 /// Records for a member of a group, in order within each partition.
 #[derive(Clone, PartialEq, ::prost::Message)]

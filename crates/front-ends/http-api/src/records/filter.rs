@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use bytes::Bytes;
 use highwater_gateway::compute::{ComputeThreads, Effort};
 use highwater_proto::v1;
 use highwater_schemas::Part;
@@ -32,6 +33,7 @@ pub(super) struct Candidate<'a> {
 
 enum Condition {
     Key(String),
+    StoredKey(Bytes),
     /// Matches in the key, the value or a header.
     Pattern(Regex),
     Field(Field),
@@ -50,8 +52,9 @@ impl Filter {
     }
 
     fn compile(request: &v1::ReadRecordsRequest) -> Result<Self, Failure> {
-        let v1::ReadRecordsRequest { key, contains, regex, field, search, .. } = request;
+        let v1::ReadRecordsRequest { key, key_base64, contains, regex, field, search, .. } = request;
         let mut conditions = Vec::from_iter(key.clone().map(Condition::Key));
+        conditions.extend(key_base64.clone().map(Condition::StoredKey));
         if !contains.is_empty() {
             conditions.push(Condition::Pattern(compile("contains", &regex::escape(contains))?));
         }
@@ -70,6 +73,7 @@ impl Filter {
     pub(super) fn looks_at(&self, part: Part) -> bool {
         self.0.iter().any(|condition| match condition {
             Condition::Key(_) => part == Part::Key,
+            Condition::StoredKey(_) => false,
             Condition::Field(_) => part == Part::Value,
             Condition::Pattern(_) | Condition::Either(..) => true,
         })
@@ -78,6 +82,7 @@ impl Filter {
     pub(super) fn matches(&self, candidate: &Candidate<'_>) -> bool {
         self.0.iter().all(|condition| match condition {
             Condition::Key(key) => candidate.has_key(key),
+            Condition::StoredKey(key) => candidate.record.key.as_ref() == Some(key),
             Condition::Pattern(pattern) => candidate.has_pattern(pattern),
             Condition::Field(field) => candidate.has_field(field),
             Condition::Either(pattern, field) => candidate.has_pattern(pattern) || candidate.has_field(field),

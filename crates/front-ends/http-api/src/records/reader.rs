@@ -15,6 +15,8 @@ use highwater_gateway::forward::Origin;
 use highwater_proto::v1;
 
 use super::decoder::decode_page;
+use super::key::WantedKey;
+use super::newest_of_key::NewestOfKey;
 use super::search::Search;
 use super::start::start_reader;
 use crate::binding::at_most;
@@ -37,6 +39,7 @@ pub(super) struct Reader {
 enum Source {
     Forward(Box<TopicReader>),
     Backward(Box<NewestFirstReader>),
+    BackwardInKey(Box<NewestOfKey>),
 }
 
 impl Reader {
@@ -46,13 +49,18 @@ impl Reader {
                 "'newest_first' reads towards older records, so there are none to wait for: leave out 'wait_ms'",
             ));
         }
-        let search = Search::of(&caller, &request).await?;
         request.limit = match request.limit {
             0 => PAGE_RECORDS_DEFAULT,
             limit => at_most("limit", limit, PAGE_RECORDS_MAX)?,
         };
         let source = Source::open(&caller, &request).await?;
         request.cursor = source.cursor();
+        if source.has_key() {
+            // The cursor keeps the key, and no search has to compare it again.
+            (request.key, request.key_base64) = (None, None);
+            (request.only_key, request.only_latest) = (false, false);
+        }
+        let search = Search::of(&caller, &request).await?;
         Ok(Self { caller, request, search, source: Some(source) })
     }
 
@@ -84,7 +92,12 @@ impl Reader {
             };
             if records.len() == count {
                 self.request.cursor.clone_from(&cursor);
-                return Ok(v1::RecordPage { decode_warning, ..page_to_json(page, records, cursor) });
+                let next_offset = self.source.as_ref().and_then(Source::next_offset);
+                return Ok(v1::RecordPage {
+                    decode_warning,
+                    next_offset,
+                    ..page_to_json(page, records, cursor)
+                });
             }
             // The next attempt can get other records. Halving bounds the attempts, because one record always fits.
             records_max = records.len().min(count / 2) as u32;
@@ -103,6 +116,7 @@ impl Reader {
         let read = match source {
             Source::Forward(reader) => reader.next_page(&options, wait),
             Source::Backward(reader) => reader.next_page(&options),
+            Source::BackwardInKey(reader) => reader.next_page(&options).boxed(),
         };
         let page = self.caller.counted_as(FETCH, read.err_into::<Failure>().boxed()).await?;
         Ok((page, source.cursor()))
@@ -113,23 +127,47 @@ impl Source {
     async fn open(caller: &Caller, request: &v1::ReadRecordsRequest) -> Result<Self, Failure> {
         let session = caller.api.gateway.session(caller.rights.clone(), Origin::Client);
         let v1::ReadRecordsRequest { topic, cursor, newest_first, .. } = request;
-        if !cursor.is_empty() {
-            return Ok(match newest_first {
-                true => Self::Backward(NewestFirstReader::resume(&session, topic, cursor).await?.into()),
-                false => Self::Forward(TopicReader::resume(&session, topic, cursor).await?.into()),
-            });
-        }
-        let forward = start_reader(&session, request, caller.api.gateway.clock().now()).await?;
-        Ok(match newest_first {
-            true => Self::Backward(NewestFirstReader::before(&session, &forward).into()),
-            false => Self::Forward(forward.into()),
+        let wanted = WantedKey::of(request)?;
+        let (forward, held_back) = if cursor.is_empty() {
+            (start_reader(&session, request, &wanted, caller.api.gateway.clock().now()).await?, 0)
+        } else if !newest_first {
+            (TopicReader::resume(&session, topic, cursor).await?, 0)
+        } else if let Some((cursor, held_back)) = NewestOfKey::parse_cursor(cursor) {
+            (TopicReader::resume(&session, topic, cursor).await?, held_back)
+        } else {
+            wanted.check_cursor(None)?;
+            return Ok(Self::Backward(NewestFirstReader::resume(&session, topic, cursor).await?.into()));
+        };
+        wanted.check_cursor(forward.key())?;
+        Ok(match (newest_first, forward.key().cloned()) {
+            (true, Some(key)) => {
+                Self::BackwardInKey(NewestOfKey::before(session, topic, key, forward, held_back).into())
+            }
+            (true, None) => Self::Backward(NewestFirstReader::before(&session, &forward).into()),
+            (false, _) => Self::Forward(forward.into()),
         })
+    }
+
+    /// Returns whether it reads one key through the index.
+    fn has_key(&self) -> bool {
+        match self {
+            Self::Forward(reader) => reader.key().is_some(),
+            Self::Backward(_) => false,
+            Self::BackwardInKey(_) => true,
+        }
+    }
+
+    fn next_offset(&self) -> Option<i64> {
+        let Self::Forward(reader) = self else { return None };
+        let mut offsets = reader.next_offsets();
+        offsets.next().filter(|_| offsets.next().is_none()).map(|(_, offset)| offset)
     }
 
     fn cursor(&self) -> String {
         match self {
             Self::Forward(reader) => reader.cursor(),
             Self::Backward(reader) => reader.cursor(),
+            Self::BackwardInKey(reader) => reader.cursor(),
         }
     }
 }
@@ -144,5 +182,6 @@ fn page_to_json(page: Page, records: Vec<v1::HttpRecord>, cursor: String) -> v1:
         errors: page.errors.into_iter().map(detail).collect(),
         held_back: page.held_back,
         decode_warning: None,
+        next_offset: None,
     }
 }

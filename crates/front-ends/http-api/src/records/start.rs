@@ -7,6 +7,7 @@ use highwater_types::position_text::{self, Position};
 use highwater_types::time_text::timestamp_from_seconds;
 use highwater_types::{Offset, TimestampMs};
 
+use super::key::WantedKey;
 use crate::caller::Caller;
 use crate::failure::Failure;
 
@@ -28,6 +29,7 @@ pub(crate) async fn get_time(caller: &Caller, request: v1::GetTimeRequest) -> Re
 pub(super) async fn start_reader(
     session: &Session,
     request: &v1::ReadRecordsRequest,
+    wanted: &WantedKey,
     now: TimestampMs,
 ) -> Result<TopicReader, Failure> {
     let from = match request.from.trim() {
@@ -36,7 +38,25 @@ pub(super) async fn start_reader(
         given => given,
     };
     let start = parse_start(from, now)?;
-    let reader = TopicReader::start(session, &request.topic, &request.partitions, start).await?;
+    let open = |start| match wanted.through_index(session, request) {
+        Some(key) => TopicReader::start_of_key(session, &request.topic, key, start),
+        None => TopicReader::start(session, &request.topic, &request.partitions, start),
+    };
+    let mut reader = open(start).await?;
+    // Another node may just have created the topic as a keyed one, or have added partitions. A forward reader finds
+    // those by itself.
+    let needs_all_partitions = request.newest_first && request.partitions.is_empty();
+    if reader.key().is_none()
+        && (wanted.through_index(session, request).is_some()
+            || (needs_all_partitions && reader.has_got_partitions().await))
+    {
+        reader = open(start).await?;
+    }
+    // The first page lowers this to the readable end. If that end were taken here, a transaction could finish in
+    // between, and its records would be neither read nor reported as held back.
+    if request.newest_first && matches!(start, Start::Near(StartAt::Latest)) {
+        reader = open(Start::Exactly(Offset(i64::MAX))).await?;
+    }
     if let Start::Near(StartAt::Offset(offset)) = start
         && let Some(time) = timestamp_from_seconds(offset.0).filter(|time| time.0.abs_diff(now.0) < NEAR_MS)
         && reader.is_before(offset)

@@ -32,24 +32,24 @@ struct Tail {
 }
 
 pub(crate) async fn tail(mut caller: Caller, request: v1::TailRecordsRequest) -> Result<Response, Failure> {
-    let v1::TailRecordsRequest { topic, partitions, from, cursor, contains, regex, field, search, key, decode } =
-        request;
-    let cursor = caller.last_event_id.take().unwrap_or(cursor);
-    let from = if from.is_empty() { "latest".to_owned() } else { from };
+    let starts_at_end = request.from.is_empty() && !request.only_latest;
     let request = v1::ReadRecordsRequest {
-        topic,
-        partitions,
-        from,
-        cursor,
-        contains,
-        regex,
-        field,
+        topic: request.topic,
+        partitions: request.partitions,
+        from: if starts_at_end { "latest".to_owned() } else { request.from },
+        cursor: caller.last_event_id.take().unwrap_or(request.cursor),
+        contains: request.contains,
+        regex: request.regex,
+        field: request.field,
         limit: EVENT_RECORDS_MAX,
         wait_ms: 0,
-        search,
-        key,
+        search: request.search,
+        key: request.key,
+        key_base64: request.key_base64,
+        only_key: request.only_key,
+        only_latest: request.only_latest,
         newest_first: false,
-        decode,
+        decode: request.decode,
     };
     let stopping = caller.api.stopping.clone().cancelled_owned();
     let mut tail = Tail { reader: Reader::open(caller, request).await?, refreshed_at: Instant::now() };

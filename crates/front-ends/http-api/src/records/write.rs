@@ -21,9 +21,10 @@ pub(crate) async fn write_one(
     caller: &Caller,
     request: v1::WriteRecordRequest,
 ) -> Result<v1::WrittenRecord, Failure> {
-    let v1::WriteRecordRequest { topic, key, partition, body, expected_offset } = request;
-    let records = vec![v1::HttpRecord { partition, key, value_base64: Some(body), ..Default::default() }];
-    let request = v1::WriteRecordsRequest { topic, records, expected_offset, ..Default::default() };
+    let v1::WriteRecordRequest { topic, key, key_base64, partition, body, expected_offset, per_key } = request;
+    let value_base64 = Some(body);
+    let records = vec![v1::HttpRecord { partition, key, key_base64, value_base64, ..Default::default() }];
+    let request = v1::WriteRecordsRequest { topic, records, expected_offset, per_key, ..Default::default() };
     Ok(write(caller, request).await?.records[0])
 }
 
@@ -56,11 +57,11 @@ pub(crate) async fn write_list(
 }
 
 async fn begin(caller: &Caller, request: v1::WriteRecordsRequest) -> Result<TopicWrite, Failure> {
-    let v1::WriteRecordsRequest { topic, records, token, transaction, expected_offset } = request;
+    let v1::WriteRecordsRequest { topic, records, token, transaction, expected_offset, per_key } = request;
     let records = records.into_iter().map(new_record).collect::<Result<Vec<_>, _>>()?;
     let resend = if token.is_empty() { Resend::MissingRecords } else { Resend::WholeRequest };
     let session = caller.api.gateway.session(caller.rights.clone(), Origin::Client);
-    let request = v1::WriteRequest { topic, records, token, transaction, expected_offset };
+    let request = v1::WriteRequest { topic, records, token, transaction, expected_offset, per_key };
     Ok(session.begin_write(request, resend).await?)
 }
 

@@ -163,7 +163,7 @@ impl TopicReader {
 
     /// Returns whether the topic has partitions that this reader has not seen. A node that was paused or cut off may not
     /// know them, although they have acknowledged records.
-    async fn has_got_partitions(&self) -> bool {
+    pub async fn has_got_partitions(&self) -> bool {
         let cluster = self.pages.session.broker.cluster();
         // Without a quorum, no partitions can have been added.
         let _ = timeout(CATCH_UP_WAIT, cluster.catch_up()).await;
