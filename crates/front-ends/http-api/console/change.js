@@ -12,7 +12,7 @@ import { button, callout, form, shell, toast } from "./widgets.js";
  * @property {string} title - Also the text of the button that confirms it.
  * @property {string} effect
  * @property {boolean} [isDestructive]
- * @property {Node[]} [fields]
+ * @property {(Node | false)[]} [fields]
  * @property {(values: Values) => string} command
  * @property {(values: Values) => Promise<Node>} [preview] - The user must see it for the current values before `run`.
  * @property {(values: Values) => Promise<string>} run - Returns what has happened.

@@ -5,6 +5,7 @@ import { action, lines, pairs } from "../change.js";
 import { jsonLine } from "../export.js";
 import { command, quoted } from "../format.js";
 import { choice, field } from "../widgets.js";
+import { historyLink, isKeyed } from "./keys.js";
 
 /** @import { Change, Values } from "../change.js" */
 
@@ -19,30 +20,31 @@ export function recordActions(topic, record, may, mayAnywhere) {
   const hasValue = (record.value ?? record.value_base64) !== undefined;
   const target = mayWrite ? topic.name : "";
   return [
+    historyLink(topic, record),
     mayAnywhere.has("Produce") && action("Send again", () => sendAgain(topic.name, record, target), "small"),
     mayWrite && hasKey && hasValue && action("Write a tombstone", () => tombstone(topic, record), "small danger"),
   ];
 }
 
-/** @param {string} topic @returns {Change} */
+/** @param {Api.TopicDescription} topic @returns {Change} */
 export const writeRecord = (topic) => ({
   title: "Write record",
-  effect: `All consumers of ${topic} will get it.`,
+  effect: `All consumers of ${topic.name} will get it.`,
   fields: [
     field("Key", "key", { placeholder: "none" }),
     choice("Kind", "kind", [["value", "with a value"], ["tombstone", "tombstone: a key without a value"]]),
     field("Value", "value", { rows: 5 }),
     field("Headers, one on each line", "headers", { rows: 2, placeholder: "name=value" }),
-    field("Partition", "partition", { type: "number", min: 0, placeholder: "by the key" }),
+    !isKeyed(topic) && field("Partition", "partition", { type: "number", min: 0, placeholder: "by the key" }),
   ],
   command({ key, kind, value, headers, partition }) {
     const input = kind === "tombstone" ? jsonLine({ headers: [] }) : value;
     const options = { format: kind === "tombstone" ? "json" : "raw", key, header: lines(headers), partition };
-    return `printf %s ${quoted(input)} | ${command("produce", [topic], options)}`;
+    return `printf %s ${quoted(input)} | ${command("produce", [topic.name], options)}`;
   },
   async run({ key, kind, value, headers, partition }) {
     if (kind === "tombstone" && (value || !key)) throw new Failure(400, "A tombstone has a key, and no value");
-    return write(topic, {
+    return write(topic.name, {
       key: key || undefined,
       value: kind === "tombstone" ? undefined : value,
       headers: pairs(headers),

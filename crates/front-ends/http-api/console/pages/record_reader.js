@@ -40,6 +40,7 @@ export class RecordReader {
     this.topic = topic;
     this.query = query;
     this.mode = mode;
+    this.usesIndex = Boolean(query.only_key);
     this.changed = () => changed(this);
   }
 

@@ -1,18 +1,19 @@
 // The records of a topic: browse, search, follow and export them.
 
-import { content, decodedContent, entry, entryTitles, headerList, summary, whole } from "../content.js";
+import { entryTitles } from "../content.js";
 import { div, h, span, update, valuesOf } from "../dom.js";
 import { csv, download, jsonLines } from "../export.js";
 import { command, count, counted } from "../format.js";
 import { go, href } from "../location.js";
 import { badge, button, callout, card, choice, copy, field, firstSteps, form } from "../widgets.js";
 import { withZone, zoneName } from "../zone.js";
+import { KEY_SEARCHES, indexedKey, isKeyed, latestValue, noSuchKey } from "./keys.js";
 import { RecordReader } from "./record_reader.js";
-import { schemaLink } from "./schema_text.js";
+import { row } from "./record_row.js";
 
 /** @import { Place } from "../location.js" */
 /** @import { Mode } from "./record_reader.js" */
-/** @typedef {(record: Api.HttpRecord) => (Node | false)[]} Actions - Returns the buttons for a record. */
+/** @import { Actions } from "./record_row.js" */
 
 /** The limit of the API for one reader. */
 const PARTITIONS_MAX = 1000;
@@ -46,26 +47,31 @@ export function isAvailable({ error, replicas }) {
  * @param {Api.TopicDescription} topic @param {Place["query"]} query @param {AbortSignal} left
  * @param {Actions} actions
  */
-export function recordsTab({ name, partitions: all }, query, left, actions) {
-  const { partitions, leftOut } = selectPartitions(all, query.partitions);
+export function recordsTab(topic, query, left, actions) {
+  const { name, partitions: all } = topic;
+  const key = indexedKey(topic, query);
+  const { partitions, leftOut } = selectPartitions(key ? [] : all, query.partitions);
   const mode = modeOf(query);
   const start = mode === "newest" ? { newest_first: true } : { from: query.from || "latest" };
-  const [by] = SEARCHES.find(([parameter]) => parameter === query.by) ?? SEARCHES[0];
+  const [by] = SEARCHES.find(([parameter]) => parameter === query.by?.replace("decoded_", "")) ?? SEARCHES[0];
+  const wanted = key ?? { partitions, [by]: query.search };
   const expectsNone = mode === "newest" && isUnwritten(all);
   const status = div("");
   const list = recordList(name, actions);
   const end = div("");
-  const reader = new RecordReader(name, { partitions, ...start, [by]: query.search }, mode, (reader) => {
+  const reader = new RecordReader(name, { ...wanted, ...start }, mode, (reader) => {
     const { records, problem, decodeWarning } = reader;
     list.show(mode === "live" ? newestFirst(records) : records);
     update(status, statusBar(reader, query), problem && callout("bad", problem), heldBackNotice(reader),
       decodeWarning && callout("warn", "This search may miss records", decodeWarning));
-    update(end, expectsNone && !records.length && !problem ? noRecords(name) : ending(reader, query, leftOut));
+    const isEmpty = expectsNone && !records.length && !problem && !reader.heldBack;
+    update(end, isEmpty ? noRecords(name) : ending(reader, query, leftOut));
   });
   left.addEventListener("abort", () => reader.stop());
   if (!left.aborted) reader.start();
   return [
-    searchForm(name, query),
+    searchForm(topic, query),
+    key && latestValue(name, key, mode === "live", left),
     leftOut > 0 && callout("warn", `This leaves out ${counted(leftOut, "partition")}`,
       `It reads the first ${count(PARTITIONS_MAX)} that are available, unless you name others.`),
     card("", status, entryTitles("Partition : offset", `Time (${zoneName()})`, "Key", "Value"), list.element, end),
@@ -113,19 +119,24 @@ function recordList(topic, actions) {
   return { element, show };
 }
 
-/** @param {string} topic @param {Place["query"]} query */
+/** @param {Api.TopicDescription} topic @param {Place["query"]} query */
 function searchForm(topic, { search, by, from, partitions }) {
+  const searches = isKeyed(topic) ? [...KEY_SEARCHES, ...SEARCHES.filter(([each]) => each !== "key")] : SEARCHES;
   /** @param {Record<string, string>} values */
-  const open = (values) =>
-    go(href(["topics", topic, "records"], { ...values, by: values.search && values.by, from: withZone(values.from) }));
+  const open = (values) => go(href(["topics", topic.name, "records"], {
+    ...values,
+    by: values.search && values.by,
+    from: withZone(values.from),
+    partitions: indexedKey(topic, values) ? "" : values.partitions,
+  }));
   /** @type {HTMLFormElement} */
   const element = form("search", open,
     field("Search keys, values and headers", "search", {
       type: "search",
       value: search,
-      placeholder: "any text, or $.customer.id = 42",
+      placeholder: isKeyed(topic) ? "a key" : "any text, or $.customer.id = 42",
     }),
-    choice("As", "by", SEARCHES, by),
+    choice("As", "by", searches, search && (by ?? "search")),
     field("Forward from an offset or a time", "from", { value: from, placeholder: "0, -1h, 2026-05-01 12:00" }),
     field("Partitions", "partitions", {
       value: partitions,
@@ -140,18 +151,20 @@ function searchForm(topic, { search, by, from, partitions }) {
 
 /** @param {RecordReader} reader @param {Place["query"]} query */
 function statusBar(reader, { search }) {
-  const { topic, records, scanned, remaining, dropped, mode } = reader;
+  const { topic, records, scanned, remaining, dropped, mode, usesIndex } = reader;
+  const isSearching = search && !usesIndex;
   const facts = [
     counted(records.length, "record") + (mode === "newest" ? ", the newest first" : ""),
     dropped > 0 && `${count(dropped)} more no longer shown`,
-    search && `${count(scanned)} searched`,
-    remaining > 0 && `up to ${count(remaining)} ${mode === "newest" && !search ? "older ones" : "to go"}`,
+    usesIndex && "from the index of keys",
+    isSearching && `${count(scanned)} searched`,
+    !usesIndex && remaining > 0 && `up to ${count(remaining)} ${mode === "newest" && !search ? "older ones" : "to go"}`,
   ];
   const progress = { value: scanned, max: scanned + remaining || 1, "aria-label": "Searched" };
   return div("bar status",
     span("list",
       mode === "live" && liveBadge(reader),
-      mode !== "live" && search && h("progress", progress),
+      mode !== "live" && isSearching && h("progress", progress),
       facts.filter(Boolean).join(" · ")),
     stopOrContinue(reader),
     button("Copy link", () => copy(location.href), "small"),
@@ -186,7 +199,7 @@ function heldBackNotice({ heldBack }) {
  * Returns what stands below the records, or in their place.
  * @param {RecordReader} reader @param {Place["query"]} query @param {number} leftOut - Partitions that are not read.
  */
-function ending(reader, { search }, leftOut) {
+function ending(reader, { search, by }, leftOut) {
   const { records, running, mode, isAtEnd, heldBack, problem, decodeWarning } = reader;
   if (records.length) {
     const hasMore = mode !== "live" && !running && !isAtEnd;
@@ -198,43 +211,8 @@ function ending(reader, { search }, leftOut) {
   if (mode === "live") return div("empty", "New records will appear here.");
   if (leftOut) return div("empty", "Nothing found in the partitions that were read.");
   if (decodeWarning) return div("empty", "Nothing found in what could be decoded.");
-  if (search) return div("empty", heldBack ? "Nothing found before the open transaction." : "No record matches.");
+  if (search && heldBack) return div("empty", "Nothing found before the open transaction.");
+  if (reader.usesIndex && mode === "newest") return noSuchKey(by);
+  if (search) return div("empty", "No record matches.");
   return div("empty", `There is no committed record${mode === "forward" ? " from there on" : ""}.`);
 }
-
-/** @param {string} topic @param {Api.HttpRecord} record @param {Actions} actions */
-function row(topic, record, actions) {
-  const { partition, offset, timestamp_ms, headers, key_decoded, value_decoded } = record;
-  const key = content({ text: record.key, base64: record.key_base64 });
-  const value = valueOf(record);
-  const fromHere = href(["topics", topic, "records"], { partitions: partition, from: offset });
-  const valueCell = summary(decodedContent(value_decoded) ?? value, "tombstone");
-  // A key gets no badge, because each integer of 64 bits looks as if it named a schema.
-  const cells = [
-    summary(decodedContent(key_decoded) ?? key),
-    value_decoded?.error ? span("", badge("warn", "not decoded"), " ", valueCell) : valueCell,
-  ];
-  return entry(`${partition} : ${offset}`, timestamp_ms, cells, () => [
-    part("Value", value, value_decoded),
-    part("Key", key, key_decoded),
-    headerList(headers.map((header) => ({ key: header.key, value: valueOf(header) }))),
-    div("bar", h("a", { href: fromHere }, "Read on from this record"), actions(record)),
-  ]);
-}
-
-/**
- * @param {string} title @param {ReturnType<typeof content>} stored @param {Api.DecodedContent | undefined} decoded
- * @returns {(Node | false)[]}
- */
-function part(title, stored, decoded) {
-  if (!decoded) return [whole(title, stored)];
-  const { schema_id: id, error } = decoded;
-  const schema = id === undefined ? undefined : schemaLink(id, `schema ${id}`);
-  const name = title.toLowerCase();
-  if (!error) return [whole(title, decodedContent(decoded), schema), whole(`Stored ${name}`, stored)];
-  const reason = span("", error, schema && [". See ", schema]);
-  return [callout("plain", `This ${name} seems to name a schema, but was not decoded`, reason), whole(title, stored)];
-}
-
-/** @param {{value?: string, value_base64?: string}} recordOrHeader */
-const valueOf = ({ value, value_base64 }) => content({ text: value, base64: value_base64 });

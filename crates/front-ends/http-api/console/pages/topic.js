@@ -6,6 +6,7 @@ import { chart, charts, sampled } from "../chart.js";
 import { h, span } from "../dom.js";
 import { bytes, command, count, duration, rate, sum, word } from "../format.js";
 import { badge, card, figures, gaps, heading, link, omitted, table, tabs, unlessUnknown } from "../widgets.js";
+import { isKeyed } from "./keys.js";
 import { recordActions, writeRecord } from "./record_changes.js";
 import { isAvailable, isUnwritten, noRecords, recordsTab } from "./records.js";
 import { schemasTab } from "./schemas.js";
@@ -21,8 +22,8 @@ export async function topicPage({ name, tab, query, left, may: mayAnywhere }) {
   const [topic, may] = await Promise.all([api.topic(name), api.rights({ topic: name })]);
   const head = [
     heading(name,
-      may.has("Produce") && action("Write a record", () => writeRecord(name), "primary"),
-      may.has("AddPartitions") && action("Add partitions", () => addPartitions(topic)),
+      may.has("Produce") && action("Write a record", () => writeRecord(topic), "primary"),
+      may.has("AddPartitions") && !isKeyed(topic) && action("Add partitions", () => addPartitions(topic)),
       may.has("DeleteTopic") && action("Delete", () => deleteTopic(topic, sizeOf(topic.partitions)), "danger")),
     tabs({ "": "Summary", records: may.has("Consume") && "Records", schemas: "Schemas", settings: "Settings" }),
   ];
@@ -58,13 +59,15 @@ export function trafficCharts(history) {
 }
 
 /** @param {Api.TopicDescription} topic */
-async function summary({ name, partitions, replication_factor }) {
+async function summary(topic) {
+  const { name, partitions, replication_factor } = topic;
   const [history, lags] = await Promise.all([api.history(TRAFFIC, [name]), api.lags([name])]);
   return [
     figures({
       State: replicationState(partitions),
+      Kind: isKeyed(topic) && "keyed",
       Size: bytes(sizeOf(partitions)),
-      Partitions: count(partitions.length),
+      Partitions: [count(partitions.length), isKeyed(topic) && span("muted", " fixed")],
       Replicas: replication_factor,
     }),
     gaps(history, lags),
@@ -114,12 +117,13 @@ function replica({ node_id, is_leader, is_in_sync, is_reachable, is_leaving, qua
 
 /** @param {Api.TopicDescription} topic @param {Set<string>} may */
 function settings(topic, may) {
-  const mayChange = may.has("AlterTopicSettings");
+  /** @param {Api.ConfigEntry} setting */
+  const mayChange = ({ name }) => may.has("AlterTopicSettings") && name !== "keyed";
   return card("", table(topic.configs, [
     ["Setting", ({ name }) => h("code", {}, name)],
     ["Value", (setting) => span("list", h("code", {}, setting.value), span("muted", inUnits(setting)))],
     ["Source", sourceOf],
-    ["", (setting) => mayChange && action("Change", () => changeSetting(topic, setting), "small"), "number"],
+    ["", (setting) => mayChange(setting) && action("Change", () => changeSetting(topic, setting), "small"), "number"],
   ]));
 }
 

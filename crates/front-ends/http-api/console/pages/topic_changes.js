@@ -4,24 +4,34 @@ import { send } from "../api.js";
 import { lines, pairs } from "../change.js";
 import { bytes, command, counted, withoutUnit } from "../format.js";
 import { href } from "../location.js";
-import { field } from "../widgets.js";
+import { choice, field } from "../widgets.js";
 
-/** @import { Change } from "../change.js" */
+/** @import { Change, Values } from "../change.js" */
+
+/** @param {Values} values */
+const settingsOf = ({ kind, settings }) => (kind === "keyed" ? `keyed=true\n${settings}` : settings);
 
 /** @returns {Change} */
 export const createTopic = () => ({
   title: "Create topic",
-  effect: "Empty fields get the defaults of the cluster.",
+  effect: "Empty fields get the defaults of the cluster. A keyed topic finds the records of a key through an index, " +
+    "and keeps them for ever by default. It cannot get more partitions, and no topic can change its kind.",
   fields: [
     field("Name", "name", { required: true }),
+    choice("Kind", "kind", [["ordinary", "ordinary"], ["keyed", "keyed: read and write by key"]]),
     field("Partitions", "partitions", { type: "number", min: 1 }),
     field("Replicas", "replicas", { type: "number", min: 1 }),
     field("Settings, one on each line", "settings", { rows: 2, placeholder: "cleanup.policy=compact" }),
   ],
-  command: ({ name, partitions, replicas, settings }) =>
-    command("topic create", [name || "NAME"], { partitions, "replication-factor": replicas, config: lines(settings) }),
-  async run({ name, partitions, replicas, settings }) {
-    const configs = Object.fromEntries(pairs(settings).map(({ key, value }) => [key, withoutUnit(key, value)]));
+  command(values) {
+    const { name, partitions, replicas } = values;
+    const config = lines(settingsOf(values));
+    return command("topic create", [name || "NAME"], { partitions, "replication-factor": replicas, config });
+  },
+  async run(values) {
+    const { name, partitions, replicas } = values;
+    const settings = pairs(settingsOf(values));
+    const configs = Object.fromEntries(settings.map(({ key, value }) => [key, withoutUnit(key, value)]));
     const topic = { name, partitions: Number(partitions), replication_factor: Number(replicas), configs };
     await send("POST", ["topics"], topic);
     return `Created ${name}.`;

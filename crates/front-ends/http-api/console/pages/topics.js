@@ -5,7 +5,8 @@ import { action } from "../change.js";
 import { sampled, trend, valuesIn } from "../chart.js";
 import { span } from "../dom.js";
 import { ago, bytes, count, duration, rate } from "../format.js";
-import { card, filter, firstSteps, gaps, heading, link, pager, table } from "../widgets.js";
+import { badge, card, filter, firstSteps, gaps, heading, link, pager, table } from "../widgets.js";
+import { isKeyed } from "./keys.js";
 import { replicationState, sizeOf } from "./topic.js";
 import { createTopic, undeleteTopic } from "./topic_changes.js";
 
@@ -31,9 +32,12 @@ export async function topicsPage({ may, query: { contains = "" } }) {
   const deletedNames = deleted.map(({ name }) => name);
   const restorable = may.has("DeleteTopic") ? await api.topicsAllowing(deletedNames, "DeleteTopic", "CreateTopic") : [];
   const sampledRate = sampled(history, rate);
-  const rows = topics.map((topic, index) => ({ ...topic, parts: described?.results[index].topic?.partitions ?? [] }));
+  const rows = topics.map((topic, index) => {
+    const details = described?.results[index].topic;
+    return { ...topic, parts: details?.partitions ?? [], keyed: isKeyed(details) };
+  });
   const list = table(rows, [
-    ["Topic", ({ name }) => link("topics", name)],
+    ["Topic", ({ name, keyed }) => [link("topics", name), keyed && [" ", badge("plain", "keyed")]]],
     ["State", ({ parts }) => replicationState(parts)],
     ["Partitions", (topic) => count(topic.partitions), "number"],
     ["Replicas", ({ replication_factor }) => replication_factor, "number"],
