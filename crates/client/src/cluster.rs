@@ -26,7 +26,7 @@ use tokio::time::Instant;
 use crate::config::ClientConfig;
 use crate::connections::{Connections, Server};
 use crate::error::ClientError;
-use crate::queue::Replies;
+use crate::queue::{Replies, Writers};
 use crate::topic::{PartitionKey, TopicMetadata};
 
 use metadata_cache::MetadataCache;
@@ -51,6 +51,7 @@ pub(crate) struct Cluster {
     pub(crate) virtual_host: String,
     /// Receives the replies to all calls of the client.
     pub(crate) replies: Replies,
+    pub(crate) writers: Writers,
     cache: RwLock<MetadataCache>,
     /// Incremented on every metadata update and at the end of each refresh. Tasks waiting for a leader
     /// recheck the cache on each change.
@@ -70,6 +71,7 @@ impl Cluster {
             config: config.clone(),
             virtual_host: String::new(),
             replies: Replies::default(),
+            writers: Writers::default(),
             cache,
             changed: watch::Sender::new(0),
             refresh: Mutex::default(),

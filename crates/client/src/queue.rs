@@ -8,12 +8,15 @@ mod message;
 mod replies;
 mod take_stream;
 mod worker;
+mod writers;
 
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_proto::v1::{self, DescribeQueueRequest, PutMessagesRequest, TakeMessagesStart};
+use highwater_proto::v1::{
+    self, DescribeQueueRequest, InitQueueWriterRequest, PutMessagesRequest, TakeMessagesStart,
+};
 use highwater_types::ErrorCode;
 use highwater_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use parking_lot::Mutex;
@@ -35,6 +38,7 @@ pub use held_message::HeldMessage;
 pub use message::{NewMessage, QueueMessage};
 pub(crate) use replies::Replies;
 pub use worker::{MessageHandler, QueueWorker, QueueWorkerConfig};
+pub(crate) use writers::Writers;
 
 /// A work queue, created by [`crate::Client::queue`]. Cheap to clone.
 ///
@@ -61,8 +65,8 @@ impl Queue {
 
     /// Puts a message into the queue. When this method returns, the message is durable on a majority of replicas.
     ///
-    /// If a response is lost, the client sends the message again. It can then be in the queue twice. Not cancel-safe: if
-    /// the future is dropped, the message may still be put.
+    /// If a response is lost, the client sends the message again, and the queue stores it once. Below feature level 20,
+    /// it can then be in the queue twice. Not cancel-safe: if the future is dropped, the message may still be put.
     ///
     /// # Errors
     /// Returns an error if the queue does not exist, or if the cluster rejects the message or is unreachable.
@@ -116,17 +120,32 @@ impl Queue {
             messages,
             delay_ms,
             virtual_host: self.cluster.virtual_host.clone(),
+            token: 0,
         };
-        let bytes = request.encoded_len();
-        let call = |server: Server| {
+        let put = self.put_once(request).await;
+        *self.last_error.lock() = None;
+        put
+    }
+
+    /// Gives a request a token, and repeats it until it succeeds, fails permanently or times out.
+    async fn put_once(&self, mut request: PutMessagesRequest) -> Result<(), ClientError> {
+        let deadline = Instant::now() + self.cluster.config.request_timeout;
+        let client = CoordinatorClient::new(Arc::clone(&self.cluster));
+        let on_retry = |error| *self.last_error.lock() = Some(error);
+        let init = |server: Server| {
+            let (queue, virtual_host) = (self.name.to_string(), self.cluster.virtual_host.clone());
+            async move { server.queues().init_queue_writer(InitQueueWriterRequest { queue, virtual_host }).await }
+        };
+        let first = async { Ok(client.send_until(deadline, 0, init, on_retry).await?.token) };
+        request.token = self.cluster.writers.take(&self.name, first).await?;
+        let put = |server: Server| {
             let request = request.clone();
             async move { server.queues().put_messages(request).await }
         };
-        let deadline = Instant::now() + self.cluster.config.request_timeout;
-        let client = CoordinatorClient::new(Arc::clone(&self.cluster));
-        let put = client.send_until(deadline, bytes, call, |error| *self.last_error.lock() = Some(error)).await;
-        *self.last_error.lock() = None;
-        put.map(drop)
+        self.cluster
+            .writers
+            .keep(client.send_until(deadline, request.encoded_len(), put, on_retry).await?.token);
+        Ok(())
     }
 
     /// Returns the error because of which messages are being put again, for example a full disk. Returns `None` once a

@@ -1,5 +1,7 @@
 //! Work queues over gRPC: who gets which message, what happens to failed ones, and what the descriptions show.
 
+mod writers;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -96,7 +96,7 @@ impl FeatureLevel {
     pub const RABBITMQ_PARITY: Self = Self(20);
     /// Keyed topics. Older leaders would accept a key in any partition, and older nodes would add partitions.
     pub const KEYED_TOPICS: Self = Self(20);
-    /// Queues have writers, and the token of a topic's writer has a batch size. Older nodes would ignore or refuse them.
+    /// `PutMessages` has tokens, and those of `Write` have a batch size. Older nodes would ignore or refuse them.
     pub const WRITER_TOKENS_2: Self = Self(20);
     /// A topic remembers the partition counts that it has had. Older nodes would forget them.
     pub const EARLIER_PARTITION_COUNTS: Self = Self(20);

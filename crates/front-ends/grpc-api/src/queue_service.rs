@@ -109,6 +109,17 @@ impl QueueService for Api {
         queues.describe(request).await.map(Response::new).map_err(status)
     }
 
+    async fn init_queue_writer(
+        &self,
+        request: Request<v1::InitQueueWriterRequest>,
+    ) -> Result<Response<v1::InitQueueWriterResponse>, Status> {
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
+        let queue = request.into_inner().queue;
+        record_topic(&queue);
+        let token = queues.init_writer(&queue).await.map_err(status)?;
+        Ok(Response::new(v1::InitQueueWriterResponse { token }))
+    }
+
     async fn put_messages(
         &self,
         request: Request<v1::PutMessagesRequest>,
@@ -116,8 +127,8 @@ impl QueueService for Api {
         let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let request = request.into_inner();
         record_topic(&request.queue);
-        queues.put(request).await.map_err(status)?;
-        Ok(Response::new(v1::PutMessagesResponse {}))
+        let token = queues.put(request).await.map_err(status)?;
+        Ok(Response::new(v1::PutMessagesResponse { token }))
     }
 
     async fn import_messages(

@@ -24,9 +24,9 @@ pub(crate) async fn put(
     caller: &Caller,
     request: v1::EnqueueMessagesRequest,
 ) -> Result<v1::PutMessagesResponse, Failure> {
-    let v1::EnqueueMessagesRequest { queue, messages, delay_ms, virtual_host } = request;
-    let request =
-        v1::PutMessagesRequest { queue, messages: messages_from_json(messages)?, delay_ms, virtual_host };
+    let v1::EnqueueMessagesRequest { queue, messages, delay_ms, virtual_host, token } = request;
+    let messages = messages_from_json(messages)?;
+    let request = v1::PutMessagesRequest { queue, messages, delay_ms, virtual_host, token };
     Ok(caller.queues().put_messages(request).await?.into_inner())
 }
 
@@ -34,9 +34,9 @@ pub(crate) async fn put_one(
     caller: &Caller,
     request: v1::EnqueueMessageRequest,
 ) -> Result<v1::PutMessagesResponse, Failure> {
-    let v1::EnqueueMessageRequest { queue, delay_ms, body, key, virtual_host } = request;
+    let v1::EnqueueMessageRequest { queue, delay_ms, body, key, virtual_host, token } = request;
     let messages = vec![v1::HttpMessage { body_base64: Some(body), key, ..Default::default() }];
-    put(caller, v1::EnqueueMessagesRequest { queue, messages, delay_ms, virtual_host }).await
+    put(caller, v1::EnqueueMessagesRequest { queue, messages, delay_ms, virtual_host, token }).await
 }
 
 pub(crate) async fn publish(

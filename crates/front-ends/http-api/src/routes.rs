@@ -116,6 +116,7 @@ pub(crate) static ROUTES: &[Route] = &[
         .by(own!(queues::put -> PutMessagesResponse)),
     route("POST", "/v1/queues/{queue}/message", "EnqueueMessage", Raw)
         .by(own!(queues::put_one -> PutMessagesResponse)),
+    route("POST", "/v1/queues/{queue}/writers", "InitQueueWriter", Query),
     route("POST", "/v1/queues/{queue}/take", "TakeMessage", Query)
         .by(own!(queues::take -> TakeMessageResponse)),
     route("POST", "/v1/queues/{queue}/held/{receipt}/ack", "AckMessage", Query)

@@ -48,6 +48,7 @@ mod publisher;
 pub mod publishing;
 mod queue_log;
 mod queue_topic;
+mod queue_writer;
 mod recent_records;
 mod record_source;
 mod rejectable;

@@ -11266,6 +11266,10 @@ pub struct EnqueueMessagesRequest {
     /// Virtual host. Empty means "/".
     #[prost(string, tag = "4")]
     pub virtual_host: ::prost::alloc::string::String,
+    /// From InitQueueWriter, or from the response to the writer's previous request. However often a request is repeated,
+    /// its messages are then put once.
+    #[prost(uint64, tag = "5")]
+    pub token: u64,
 }
 /// Puts the body of the request into a queue, as one message.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11285,6 +11289,10 @@ pub struct EnqueueMessageRequest {
     /// Key of the message, for a queue with order_by.
     #[prost(string, tag = "5")]
     pub key: ::prost::alloc::string::String,
+    /// From InitQueueWriter, or from the response to the writer's previous request. However often a request is repeated,
+    /// its message is then put once.
+    #[prost(uint64, tag = "6")]
+    pub token: u64,
 }
 /// Publishes messages to the queues that are bound to an exchange.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12529,6 +12537,23 @@ pub struct NewQueueMessage {
     #[prost(string, tag = "7")]
     pub key: ::prost::alloc::string::String,
 }
+/// A new writer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InitQueueWriterRequest {
+    /// Name of a queue that the client may put messages into. The writer can go on with any other queue.
+    #[prost(string, tag = "1")]
+    pub queue: ::prost::alloc::string::String,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "2")]
+    pub virtual_host: ::prost::alloc::string::String,
+}
+/// The writer can begin.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InitQueueWriterResponse {
+    /// For its first PutMessages. Tokens are below 2^53, so JavaScript's numbers hold them.
+    #[prost(uint64, tag = "1")]
+    pub token: u64,
+}
 /// Messages for a queue.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PutMessagesRequest {
@@ -12545,10 +12570,21 @@ pub struct PutMessagesRequest {
     /// Virtual host. Empty means "/".
     #[prost(string, tag = "4")]
     pub virtual_host: ::prost::alloc::string::String,
+    /// From InitQueueWriter, or from the response to the writer's previous PutMessages. However often the request is
+    /// repeated before the writer's next one, its messages are then put once. To give a request up, get a new token.
+    ///
+    /// A token that is outdated, or was used for other messages of the queue, fails with OUT_OF_ORDER_SEQUENCE_NUMBER.
+    /// A direct reply is not stored, and cannot have a token.
+    #[prost(uint64, tag = "5")]
+    pub token: u64,
 }
 /// The messages are in the queue.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PutMessagesResponse {}
+pub struct PutMessagesResponse {
+    /// For the writer's next PutMessages. Absent if the request had no token.
+    #[prost(uint64, optional, tag = "1")]
+    pub token: ::core::option::Option<u64>,
+}
 /// A message from a consumer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TakeMessagesRequest {
@@ -13452,9 +13488,35 @@ pub mod queue_service_client {
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "DescribeQueue"));
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Returns the token for a writer's first PutMessages. Each thread or task that puts messages needs its own. Fails
+        /// with the status UNIMPLEMENTED until all nodes know tokens, so no node ever ignores one.
+        pub async fn init_queue_writer(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InitQueueWriterRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InitQueueWriterResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.QueueService/InitQueueWriter",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.QueueService", "InitQueueWriter"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
         /// Puts messages into a queue, either all of them or none. They are durable on a majority of the replicas when
-        /// the call returns. After TIMEOUT or a lost response, they may or may not be in the queue. A client that
-        /// repeats the call may therefore put them twice.
+        /// the call returns. After TIMEOUT or a lost response, they may or may not be in the queue. Repeat the same request
+        /// then, on any node. Without a token, that can put them twice.
         pub async fn put_messages(
             &mut self,
             request: impl tonic::IntoRequest<super::PutMessagesRequest>,
@@ -13869,9 +13931,18 @@ pub mod queue_service_server {
             tonic::Response<super::DescribeQueueResponse>,
             tonic::Status,
         >;
+        /// Returns the token for a writer's first PutMessages. Each thread or task that puts messages needs its own. Fails
+        /// with the status UNIMPLEMENTED until all nodes know tokens, so no node ever ignores one.
+        async fn init_queue_writer(
+            &self,
+            request: tonic::Request<super::InitQueueWriterRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InitQueueWriterResponse>,
+            tonic::Status,
+        >;
         /// Puts messages into a queue, either all of them or none. They are durable on a majority of the replicas when
-        /// the call returns. After TIMEOUT or a lost response, they may or may not be in the queue. A client that
-        /// repeats the call may therefore put them twice.
+        /// the call returns. After TIMEOUT or a lost response, they may or may not be in the queue. Repeat the same request
+        /// then, on any node. Without a token, that can put them twice.
         async fn put_messages(
             &self,
             request: tonic::Request<super::PutMessagesRequest>,
@@ -14357,6 +14428,52 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DescribeQueueSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.QueueService/InitQueueWriter" => {
+                    #[allow(non_camel_case_types)]
+                    struct InitQueueWriterSvc<T: QueueService>(pub Arc<T>);
+                    impl<
+                        T: QueueService,
+                    > tonic::server::UnaryService<super::InitQueueWriterRequest>
+                    for InitQueueWriterSvc<T> {
+                        type Response = super::InitQueueWriterResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InitQueueWriterRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueueService>::init_queue_writer(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InitQueueWriterSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -1,4 +1,4 @@
-//! What calls must mind because partitions can be added to a topic: a node may not have heard of them yet, and keys move.
+//! Guards calls against added partitions: a node may not have heard of them yet, and keys move.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! `PutMessages`: messages for one queue, at once or after a delay, and direct replies.
+//! `InitQueueWriter` and `PutMessages`: messages for one queue, at once or after a delay, and direct replies.
 
 use std::time::Duration;
 
@@ -9,16 +9,32 @@ use highwater_proto::v1;
 use highwater_routing::DEFAULT_EXCHANGE;
 use highwater_types::ErrorCode;
 use highwater_types::limits::{AMQP_MESSAGE_BYTES_MAX, DELAY_MS_MAX, PRODUCE_TIMEOUT_MS_DEFAULT};
+use tokio::time::timeout;
 
 use super::{broker_error, full_queue};
 use crate::api_messages::{has_upkeep, new_record};
 use crate::message::{ROUTING_KEY, write_sender};
+use crate::ordered::Stamp;
+use crate::queue_writer::{first_token, stamp_of};
 use crate::schema_check::check_schemas;
 use crate::{Delay, QueueSession, QueueTopic};
 
+/// Outlasts an election.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
+
 impl QueueSession {
-    /// Appends messages to a queue. On return, they are durable.
-    pub fn put(&self, request: v1::PutMessagesRequest) -> BoxFuture<'_, Result<(), BrokerError>> {
+    /// Returns the first token of a new writer.
+    pub fn init_writer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64, BrokerError>> {
+        Box::pin(async move {
+            self.check_queue(to::Produce, queue)?;
+            self.require_writers().await?;
+            self.find_existing(to::Produce, queue).await.map_err(broker_error)?;
+            Ok(first_token(self.broker.random().next_u64()))
+        })
+    }
+
+    /// Appends messages to a queue. On return, they are durable. Returns the next token if the request has one.
+    pub fn put(&self, request: v1::PutMessagesRequest) -> BoxFuture<'_, Result<Option<u64>, BrokerError>> {
         Box::pin(async move {
             let is_reply = request.queue.starts_with(REPLY_ADDRESS_PREFIX);
             match is_reply {
@@ -28,35 +44,83 @@ impl QueueSession {
             }
             self.session.count_or_reject(prost::Message::encoded_len(&request))?;
             if is_reply {
-                return self.reply(request).await;
+                return self.reply(request).await.map(|()| None);
+            }
+            let stamp = stamp_of(&request)?;
+            if stamp.is_some() {
+                self.require_writers().await?;
             }
             let queue = self.find_existing(to::Produce, &request.queue).await.map_err(broker_error)?;
-            let topic = QueueTopic::from(queue.clone());
-            topic.check_writable()?;
+            QueueTopic::from(queue.clone()).check_writable()?;
             if request.messages.is_empty() {
                 return Err(BrokerError::invalid_request(
                     "the request has no messages; it must have at least one",
                 ));
             }
-            if request.delay_ms > 0 {
-                return self.put_delayed(&queue, request).await;
+            let next_token = stamp.map(|_| request.token + 1);
+            match request.delay_ms {
+                0 => self.put_now(&queue, request, stamp).await?,
+                _ => self.put_delayed(&queue, request, stamp).await?,
             }
-            let options = &queue.queue.properties.options;
-            // The places stay reserved until the queue contains the messages.
-            let mut places = Vec::with_capacity(request.messages.len());
-            for message in &request.messages {
-                let place = self.engine.reserve(&topic, options, message.body.len() as u64).await?;
-                places.push(place.ok_or_else(|| full_queue(&request.queue))?);
-            }
-            let expires = request.messages.iter().any(|message| message.ttl_ms.is_some());
-            let records = request.messages.into_iter().map(|message| self.signed_record(&queue, message));
-            let records = records.collect::<Result<_, _>>()?;
-            self.engine.append(&topic, records, Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT)).await?;
-            if expires || has_upkeep(&queue.queue) {
-                self.engine.note_growth(&topic);
-            }
-            Ok(())
+            Ok(next_token)
         })
+    }
+
+    /// An older leader would take other messages with a used token for a retry.
+    async fn require_writers(&self) -> Result<(), BrokerError> {
+        let has_writers = || self.broker.queues().has_writers();
+        if !has_writers() {
+            // The client may have its token from a node that knows more.
+            let _ = timeout(REFRESH_TIMEOUT, self.broker.cluster().refresh()).await;
+        }
+        let message = "tokens for queues work once all nodes run a version that has them: finish the upgrade";
+        if has_writers() { Ok(()) } else { Err(BrokerError::new(ErrorCode::Unsupported, message)) }
+    }
+
+    async fn put_now(
+        &self,
+        queue: &QueueOnTopic,
+        request: v1::PutMessagesRequest,
+        stamp: Option<Stamp>,
+    ) -> Result<(), BrokerError> {
+        let (topic, options) = (QueueTopic::from(queue.clone()), &queue.queue.properties.options);
+        // The places stay reserved until the queue contains the messages.
+        let mut places = Vec::with_capacity(request.messages.len());
+        for message in &request.messages {
+            let Some(place) = self.engine.reserve(&topic, options, message.body.len() as u64).await? else {
+                break;
+            };
+            places.push(place);
+        }
+        let expires = request.messages.iter().any(|message| message.ttl_ms.is_some());
+        let records = request.messages.into_iter().map(|message| self.signed_record(queue, message));
+        let records = records.collect::<Result<Vec<_>, _>>()?;
+        if places.len() == records.len() {
+            self.store(&topic, records, stamp).await?;
+        } else {
+            drop(places);
+            // An earlier attempt of this very request may have filled the queue.
+            let Some(stamp) = stamp else { return Err(full_queue(&request.queue)) };
+            if !self.engine.has_stamped(&topic, records, stamp).await? {
+                return Err(full_queue(&request.queue));
+            }
+        }
+        if expires || has_upkeep(&queue.queue) {
+            self.engine.note_growth(&topic);
+        }
+        Ok(())
+    }
+
+    async fn store(
+        &self,
+        topic: &QueueTopic,
+        records: Vec<v1::Record>,
+        stamp: Option<Stamp>,
+    ) -> Result<(), BrokerError> {
+        match stamp {
+            Some(stamp) => self.engine.append_stamped(topic, records, stamp).await,
+            None => self.engine.append(topic, records, Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT)).await,
+        }
     }
 
     /// Stores messages until their delay is over, either all of them or none.
@@ -64,6 +128,7 @@ impl QueueSession {
         &self,
         queue: &QueueOnTopic,
         request: v1::PutMessagesRequest,
+        stamp: Option<Stamp>,
     ) -> Result<(), BrokerError> {
         if request.delay_ms > DELAY_MS_MAX {
             let message =
@@ -79,6 +144,7 @@ impl QueueSession {
         let (now, delay) = (self.broker.clock().now(), Duration::from_millis(request.delay_ms));
         let (routing_keys, version) = (vec![queue.queue.name.to_string()], self.broker.cluster().version());
         let delay = Delay::new(now, delay, self.host_id, DEFAULT_EXCHANGE, routing_keys, version);
+        // The level depends only on `delay_ms`, so a retry reaches the partition that knows its first attempt.
         let (level, key) = (QueueTopic::of_level(&self.broker, delay.level(now)), delay.key());
         let record = |message| {
             let record = self.signed_record(queue, message)?;
@@ -86,7 +152,7 @@ impl QueueSession {
         };
         let records = request.messages.into_iter().map(record).collect::<Result<Vec<_>, BrokerError>>()?;
         check_schemas(&self.broker, queue.queue.topic, &records).await?;
-        self.engine.append(&level, records, Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT)).await
+        self.store(&level, records, stamp).await
     }
 
     fn signed_record(
@@ -105,9 +171,9 @@ impl QueueSession {
 
     /// Sends replies to the client that waits for them.
     async fn reply(&self, request: v1::PutMessagesRequest) -> Result<(), BrokerError> {
-        if request.delay_ms > 0 {
+        if request.delay_ms > 0 || request.token != 0 {
             return Err(BrokerError::invalid_request(
-                "a direct reply cannot be delayed, because it is not stored",
+                "a direct reply cannot be delayed or have a token, because it is not stored",
             ));
         }
         for message in request.messages {

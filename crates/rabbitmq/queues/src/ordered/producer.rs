@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_broker::BrokerError;
 use highwater_proto::v1;
 use highwater_proto::v1::produce_request::Data;
@@ -27,7 +28,7 @@ pub(crate) struct Producer {
 /// The place of a batch among those of its producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stamp {
-    id: ProducerId,
+    pub(crate) id: ProducerId,
     pub(crate) epoch: ProducerEpoch,
     pub(crate) sequence: Sequence,
 }
@@ -59,6 +60,10 @@ impl Producer {
 impl Stamp {
     /// Builds a batch with this stamp.
     pub(crate) fn batch(self, records: Vec<v1::Record>, now: TimestampMs) -> Result<Data, BrokerError> {
+        self.encode(records, now).map(Data::Batch)
+    }
+
+    pub(crate) fn encode(self, records: Vec<v1::Record>, now: TimestampMs) -> Result<Bytes, BrokerError> {
         let too_large = |error: RecordsError| BrokerError::new(ErrorCode::MessageTooLarge, error.to_string());
         let (mut builder, mut headers) = (BatchBuilder::new(), Vec::new());
         for record in records {
@@ -70,7 +75,7 @@ impl Stamp {
                 .map_err(too_large)?;
         }
         let batch = builder.build_smallest_as(self.id, self.epoch, self.sequence).map_err(too_large)?;
-        Ok(Data::Batch(batch.into_bytes()))
+        Ok(batch.into_bytes())
     }
 }
 
