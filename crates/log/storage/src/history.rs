@@ -218,7 +218,10 @@ impl History {
     }
 
     /// Creates or deletes another file of the replica, unless its folder may belong to a successor by now.
-    pub(crate) fn unless_removed<T>(&self, change: impl FnOnce() -> std::io::Result<T>) -> std::io::Result<T> {
+    ///
+    /// # Errors
+    /// Returns the error of `change`, or one if the replica has been removed.
+    pub fn unless_removed<T>(&self, change: impl FnOnce() -> std::io::Result<T>) -> std::io::Result<T> {
         self.folder.unless_closed(change)
     }
 

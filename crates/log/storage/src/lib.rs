@@ -18,7 +18,6 @@ pub mod entry;
 pub mod history;
 pub mod inspect;
 pub mod journal;
-pub mod keys;
 pub mod raft_log;
 pub mod segment;
 pub mod store;

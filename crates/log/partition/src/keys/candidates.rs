@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_key_index::{Direction, KeyEntry, KeyHash, KeyRun};
 use highwater_records::{Batch, Compression, RecordsError, split_compacted_batches};
-use highwater_storage::keys::{Direction, KeyEntry, KeyHash, KeyRun};
 use highwater_types::{Offset, Term};
 
 use super::index::gaps;

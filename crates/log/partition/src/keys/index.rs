@@ -6,8 +6,8 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use highwater_key_index::KeyRun;
 use highwater_storage::disk::is_transient;
-use highwater_storage::keys::KeyRun;
 use highwater_types::{Offset, Term};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
@@ -61,6 +61,8 @@ impl Partition {
             let later = runs.split_off(runs.partition_point(|run| run.offsets().end <= start));
             runs.push(added);
             runs.extend(later.into_iter().filter_map(|run| run.starting_at(end)));
+            let bounds = runs.iter().flat_map(|run| [run.offsets().start, run.offsets().end]);
+            assert!(bounds.is_sorted(), "the runs overlap");
         });
     }
 

@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_key_index::{KeyRun, RUN_OFFSETS_MAX, RunSource};
 use highwater_storage::disk::blocking;
 use highwater_storage::history::Cleanliness;
-use highwater_storage::keys::{KeyRun, RUN_OFFSETS_MAX, RunSource};
 use highwater_types::Offset;
 use tokio::time::{Instant, timeout_at};
 

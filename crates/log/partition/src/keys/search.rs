@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_key_index::{Direction, KeyHash};
 use highwater_records::{Batch, Header, Record};
-use highwater_storage::keys::{Direction, KeyHash};
 use highwater_types::{Offset, Term};
 use tokio::time::Instant;
 

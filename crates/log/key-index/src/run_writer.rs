@@ -3,12 +3,12 @@
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
+use highwater_storage::RaftLog;
+use highwater_storage::disk::DiskFile;
 use highwater_types::limits::DISK_RESERVE_BYTES;
 
 use super::run_file::{ENTRY_BYTES, Fence, PAGE_BYTES, PAGE_ENTRIES, RunFile, put_entry};
 use super::{KeyEntry, RunSource, folder};
-use crate::RaftLog;
-use crate::disk::DiskFile;
 
 const WRITE_BYTES: usize = 64 * PAGE_BYTES;
 

@@ -2,7 +2,7 @@
 //! sorted.
 //!
 //! A run is derived from the log and never synced (R6). It proves that a key has no record only with pages whose
-//! checksums match, so a file that is missing, torn or damaged causes an error, never a wrong answer. This module does
+//! checksums match, so a file that is missing, torn or damaged causes an error, never a wrong answer. This crate does
 //! not decide which runs exist, or whether they still describe the log.
 
 mod run_file;
@@ -15,13 +15,14 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use highwater_storage::disk::is_transient;
+use highwater_storage::history::Cleanliness;
+use highwater_storage::{RaftLog, layout};
 use highwater_types::{Offset, Term};
 use siphasher::sip::SipHasher13;
 
 use self::run_file::RunFile;
 use self::run_writer::RunWriter;
-use crate::history::Cleanliness;
-use crate::{RaftLog, layout};
 
 /// A run stores offsets in 32 bits.
 pub const RUN_OFFSETS_MAX: i64 = u32::MAX as i64;
@@ -85,7 +86,7 @@ impl KeyRun {
         for name in names(log)? {
             match RunFile::open(log.disk(), folder(log).join(&name)) {
                 Ok(file) => found.push(Self::of(file)),
-                Err(error) if crate::disk::is_transient(&error) => return Err(error),
+                Err(error) if is_transient(&error) => return Err(error),
                 Err(error) => tracing::debug!(group = %log.id(), name, %error, "an index file is left out"),
             }
         }
@@ -216,7 +217,7 @@ fn folder(log: &RaftLog) -> PathBuf {
 /// A folder that cannot be listed counts as empty.
 fn names(log: &RaftLog) -> io::Result<Vec<String>> {
     match log.disk().list(&folder(log)) {
-        Err(error) if !crate::disk::is_transient(&error) => Ok(Vec::new()),
+        Err(error) if !is_transient(&error) => Ok(Vec::new()),
         names => names,
     }
 }

@@ -20,11 +20,11 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use bytes::{Buf as _, BufMut as _};
+use highwater_storage::disk::{Disk, DiskFile};
+use highwater_storage::history::Cleanliness;
 use highwater_types::{Offset, Term};
 
 use super::{Direction, KeyEntry, KeyHash, RUN_OFFSETS_MAX, RunSource};
-use crate::disk::{Disk, DiskFile};
-use crate::history::Cleanliness;
 
 const VERSION: u32 = 1;
 pub(super) const ENTRY_BYTES: usize = 12;
@@ -169,14 +169,15 @@ fn damaged() -> io::Error {
 mod tests {
     use std::io::IoSlice;
 
+    use highwater_storage::disk::SimDisk;
+
     use super::*;
-    use crate::disk::SimDisk;
 
     #[test]
     fn every_changed_bit_and_every_cut_is_noticed() {
         let entry = KeyEntry { hash: KeyHash::of(b"ada"), offset: Offset(7) };
         // With another hash function, the files on a disk would hide their keys.
-        assert_eq!(entry.hash, KeyHash(0));
+        assert_eq!(entry.hash, KeyHash(0x655d_057b_8cdf_11dd));
         let source =
             RunSource { offsets: Offset(5)..Offset(9), term: Term(2), cleanliness: Cleanliness::default() };
         let mut intact = Vec::new();
