@@ -109,6 +109,11 @@ async fn fetched(node: &Simulated, from: i64) -> Option<v1::RecordData> {
 }
 
 async fn kafka_end(node: &Simulated, fetch_offset: i64) -> Option<i64> {
+    let (position, end) = kafka_position_and_end(node, fetch_offset).await?;
+    (position >= end).then_some(position)
+}
+
+async fn kafka_position_and_end(node: &Simulated, fetch_offset: i64) -> Option<(i64, i64)> {
     let partitions = vec![FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..Default::default() }];
     let topics = vec![FetchTopic { topic: TOPIC.to_owned(), partitions, ..Default::default() }];
     let request = FetchRequest { topics, isolation_level: READ_COMMITTED, ..Default::default() };
@@ -116,7 +121,7 @@ async fn kafka_end(node: &Simulated, fetch_offset: i64) -> Option<i64> {
     let read = response.responses.remove(0).partitions.remove(0);
     let last = read.records.unwrap_or_default().0.into_iter().flat_map(split_batches).last();
     let position = last.map_or(fetch_offset, |batch| batch.expect("a batch").next_offset().0);
-    (read.error_code == 0 && position >= read.last_stable_offset).then_some(position)
+    (read.error_code == 0).then_some((position, read.last_stable_offset))
 }
 
 /// Returns the last push of a half-closed subscription, if it ends without any error.
@@ -214,6 +219,7 @@ async fn a_replaced_leader_claims_no_end() {
     scene.isolate_leader();
     write(&scene.others[0], 5).await;
     assert_eq!(fetched(&scene.leader, 0).await.expect("it serves what it has").next_offset, 1);
+    assert_eq!(kafka_position_and_end(&scene.leader, 0).await, Some((1, 2)));
     scene.claims_no_end().await;
 }
 

@@ -1,13 +1,14 @@
 //! Keeps a new or replaced leader from reporting its own end as that of the partition.
 //!
 //! Kafka's protocol cannot mark a watermark as inexact, and clients report the end of the partition once their position
-//! equals it. So a read that reaches such a watermark gets the end that `ListOffsets` would give, or its error.
+//! equals it. So records that reach such a watermark come with an end beyond them. A read without records gets the end
+//! that `ListOffsets` would give, or its error.
 
 use std::time::Duration;
 
 use highwater_gateway::{BrokerError, OffsetLookup, OffsetQuery, PartitionRead, TopicRef, to};
 use highwater_kafka_wire::messages::fetch::FetchRequest;
-use highwater_types::{ErrorCode, LogEnds, PartitionIndex};
+use highwater_types::{ErrorCode, HighWatermark, LastStableOffset, LogEnds, PartitionIndex};
 use tokio::time::{Instant, sleep};
 
 use super::{Reads, isolation_of};
@@ -39,6 +40,13 @@ impl Handler {
             if !request.rack_id.is_empty()
                 && self.gateway.cluster().leader_elsewhere(&asked.topic.name, asked.partition).is_some()
             {
+                continue;
+            }
+            // They are committed, so their consumer gets them also while the partition has no majority.
+            if !fetched.batches.is_empty() {
+                let beyond = fetched.next_offset.next();
+                fetched.last_stable_offset = fetched.last_stable_offset.max(LastStableOffset(beyond));
+                fetched.high_watermark = fetched.high_watermark.max(HighWatermark(beyond));
                 continue;
             }
             match exact_ends(call, &asked.topic, asked.partition, deadline).await {
