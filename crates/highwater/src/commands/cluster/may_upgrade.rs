@@ -1,6 +1,7 @@
 //! `highwater cluster may-upgrade`: asks whether the nodes can be restarted in turn. Changes nothing, and works with the
 //! nodes of every version, because it runs before they are upgraded.
 
+use std::io;
 use std::time::Duration;
 
 use clap::Args;
@@ -35,7 +36,7 @@ pub(super) async fn run(
     config: &ClientConfig,
     format: OutputFormat,
 ) -> Result<(), CliError> {
-    let exists = !args.if_exists || any_resolves(&config.servers).await;
+    let exists = !args.if_exists || any_may_exist(&config.servers).await;
     if exists {
         let hint = "`highwater cluster status` says what to do about it".to_owned();
         let wait = Wait::within(Some(args.timeout), "an upgrade would be unsafe".to_owned(), hint);
@@ -58,14 +59,23 @@ pub(super) async fn run(
     }
 }
 
-async fn any_resolves(servers: &[String]) -> bool {
+async fn any_may_exist(servers: &[String]) -> bool {
     for server in servers {
         let address = server.rsplit_once("//").map_or(server.as_str(), |(_, address)| address);
-        if address.starts_with("unix:") || lookup_host(address).await.is_ok() {
+        if address.starts_with("unix:")
+            || !lookup_host(address).await.is_err_and(|error| is_unknown_name(&error))
+        {
             return true;
         }
     }
     false
+}
+
+/// During an outage of DNS, a cluster may exist although no name resolves. Only the text of the error tells.
+fn is_unknown_name(error: &io::Error) -> bool {
+    // What glibc, musl and macOS say for EAI_NONAME and EAI_NODATA.
+    let texts = ["not known", "No address associated", "does not resolve", "no usable address"];
+    texts.iter().any(|text| error.to_string().contains(text))
 }
 
 /// Returns why the restart of a node could stop writes.
@@ -77,4 +87,22 @@ fn obstacle(status: &ClusterStatus) -> Option<String> {
     let behind = (behind > 0)
         .then(|| format!("not all replicas are in sync in {}", counted(behind.into(), "partition")));
     behind.or_else(|| status.controller_node_id.is_none().then(|| "the metadata has no leader".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_of_dns_is_no_sign_of_a_missing_cluster() {
+        for (text, is_unknown) in [
+            ("Name or service not known", true),
+            ("Name does not resolve", true),
+            ("Temporary failure in name resolution", false),
+            ("Try again", false),
+        ] {
+            let error = io::Error::other(format!("failed to lookup address information: {text}"));
+            assert_eq!(is_unknown_name(&error), is_unknown, "{text}");
+        }
+    }
 }
