@@ -2,15 +2,19 @@
 //! starts, and never decrease.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use highwater_types::{Distribution, Histogram};
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::Partitions;
 use crate::error::BrokerError;
 
 /// Upper bound of the first histogram bucket, in microseconds.
 pub(crate) const LATENCY_FIRST_BOUND_US: u64 = 64;
+/// A producer with another partitioner is refused for most of its batches.
+const MISPLACED_KEY_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Metrics recorded as requests complete.
 #[derive(Debug)]
@@ -21,6 +25,7 @@ pub(super) struct RequestCounters {
     pub(super) read_us: Histogram,
     /// Number of failures, by operation and error code. A lock is fast enough, because failures are rare.
     failures: Mutex<BTreeMap<(Operation, &'static str), u64>>,
+    warned_of_misplaced_key_at: Mutex<Option<Instant>>,
 }
 
 /// Type of a failed operation.
@@ -36,6 +41,7 @@ impl Default for RequestCounters {
             produce_us: Histogram::new(LATENCY_FIRST_BOUND_US),
             read_us: Histogram::new(LATENCY_FIRST_BOUND_US),
             failures: Mutex::default(),
+            warned_of_misplaced_key_at: Mutex::default(),
         }
     }
 }
@@ -52,6 +58,15 @@ impl RequestCounters {
         };
         tracing::debug!(target: "highwater::calls", topic, partition, %code, reason = message, "{what}");
         *self.failures.lock().entry((operation, error.code.name())).or_default() += 1;
+    }
+
+    /// librdkafka shows its user only "Broker failed to validate record", so the node's log must have the cause.
+    pub(super) fn warn_of_misplaced_key(&self, error: &BrokerError) {
+        let mut warned_at = self.warned_of_misplaced_key_at.lock();
+        if warned_at.is_none_or(|at| at.elapsed() >= MISPLACED_KEY_WARNING_INTERVAL) {
+            *warned_at = Some(Instant::now());
+            tracing::warn!(topic = error.topic, reason = error.message, "a batch was refused");
+        }
     }
 
     fn failures_of(&self, operation: Operation) -> Vec<(&'static str, u64)> {

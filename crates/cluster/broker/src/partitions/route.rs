@@ -218,6 +218,8 @@ impl Partitions {
             explained.leader = leader_hint(&image, *leader);
         } else if let PartitionError::MissingKeys { records } = error {
             explained.invalid_records = records.as_slice().into();
+        } else if let PartitionError::MisplacedKey { .. } = error {
+            self.counters.warn_of_misplaced_key(&explained);
         } else if let PartitionError::Quarantined { .. } = error
             && topic.partition(route.index).is_some_and(PartitionRecord::is_replicated)
         {
