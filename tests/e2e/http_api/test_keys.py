@@ -137,6 +137,7 @@ def test_requests_that_cannot_mean_one_key_are_refused(api, keyed):
         ("GET", f"{keyed}/records?key=ada&key_base64=YWRh", "not both"),
         ("GET", f"{keyed}/records?key_base64=!", "must be base64"),
         ("GET", f"{keyed}/records?key=ada&only_key=true&partitions=0", "leave out 'partitions'"),
+        ("GET", f"{keyed}/records?key=ada&only_key=true&from=-2", "counts the records of all keys"),
         ("GET", f"{keyed}/records?key=ada&only_latest=true&newest_first=true", "leave out 'newest_first'"),
         ("GET", f"{keyed}/records?key=bob&cursor={of_ada}", "another 'key'"),
         ("GET", f"{keyed}/records?key=ada&only_latest=true&cursor={of_ada}", "another 'key'"),

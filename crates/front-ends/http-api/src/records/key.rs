@@ -31,6 +31,13 @@ impl WantedKey {
                 "'{flag}' reads the key's partition: leave out 'partitions'"
             )));
         }
+        if demands_index
+            && request.from.trim().strip_prefix('-').is_some_and(|count| count.parse::<u64>().is_ok())
+        {
+            return Err(Failure::invalid(
+                "'from=-N' counts the records of all keys: for a key's last ones, use 'newest_first' with 'limit'",
+            ));
+        }
         if only_latest && newest_first {
             return Err(Failure::invalid("'only_latest' returns one record: leave out 'newest_first'"));
         }
