@@ -167,6 +167,48 @@ async fn the_offset_after_a_keys_value_stays_good_when_tombstones_are_dropped_bu
 }
 
 #[tokio::test]
+async fn a_watcher_that_has_missed_its_keys_tombstone_is_not_told_that_nothing_has_changed() {
+    let node = TestNode::start_in(tempfile::tempdir().unwrap(), busy_upkeep).await;
+    node.create(TOPIC, 1, &[KEYED, ("cleanup.policy", "compact"), ("delete.retention.ms", "0")]).await;
+    for key in ["ada", "bob"] {
+        write(&node, event(key, Some("opened"), None)).await.unwrap();
+    }
+    let [kept, deleted, absent] =
+        join_all(["ada", "bob", "eve"].map(|key| read(&node, latest(key)))).await.try_into().unwrap();
+    let deleted = read(&node, after(&deleted, 0)).await;
+    for (key, value) in [("bob", None), ("joe", Some("opened"))] {
+        write(&node, event(key, value, None)).await.unwrap();
+    }
+    let compact = v1::CompactPartitionRequest { topic: TOPIC.to_owned(), ..Default::default() };
+    node.admin().await.compact_partition(compact).await.unwrap();
+    eventually("the tombstone is gone", async || read(&node, history("bob")).await.records.is_empty()).await;
+
+    assert_eq!(code(&try_read(&node, after(&deleted, 0)).await.unwrap_err()), "OFFSET_OUT_OF_RANGE");
+    for unchanged in [kept, absent] {
+        let page = read(&node, after(&unchanged, 0)).await;
+        assert_eq!((page.records.len(), end(&page)), (0, Some(4)));
+    }
+}
+
+#[tokio::test]
+async fn a_history_from_offset_0_is_whole_or_fails() {
+    let node = TestNode::start().await;
+    node.create(TOPIC, 1, &[KEYED]).await;
+    for value in ["opened", "paid"] {
+        write(&node, event("ada", Some(value), None)).await.unwrap();
+    }
+    let start = Some(v1::StartPosition { position: Some(v1::start_position::Position::Offset(0)) });
+    let whole = v1::ReadRequest { start, ..history("ada") };
+    assert_eq!(values(&read(&node, whole.clone()).await), ["opened", "paid"]);
+
+    let partitions = vec![v1::DeleteRecordsPartition { partition: 0, before_offset: 1 }];
+    let request = v1::DeleteRecordsRequest { topic: TOPIC.to_owned(), partitions, ..Default::default() };
+    node.admin().await.delete_records(request).await.unwrap();
+    assert_eq!(values(&read(&node, history("ada")).await), ["paid"]);
+    assert_eq!(code(&try_read(&node, whole).await.unwrap_err()), "OFFSET_OUT_OF_RANGE");
+}
+
+#[tokio::test]
 async fn nothing_moves_a_key_to_another_partition() {
     let node = TestNode::start().await;
     node.create(TOPIC, 2, &[KEYED]).await;

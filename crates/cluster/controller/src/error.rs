@@ -271,8 +271,8 @@ pub enum MetadataError {
     },
     /// Existing records may be in other partitions than their keys, and running writers rely on their conditions.
     #[error(
-        "'keyed' can only be set when a topic is created, and stays as it is for '{name}': create another topic, and \
-         copy the records"
+        "'keyed' can only be set when a topic is created, and stays as it is for '{name}': to change it, create another \
+         topic and copy the records. Kafka's AlterConfigs resets what it does not name, so repeat the present value there"
     )]
     KeyedIsFixed {
         /// Name of the topic.

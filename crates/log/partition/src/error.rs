@@ -117,6 +117,15 @@ pub enum PartitionError {
         /// From here on, a key without a record has had none.
         provable_from: Offset,
     },
+    /// A reader has a value of a key that has no record any more.
+    #[error(
+        "the key has been deleted since offset {since}, and compaction has removed all of its records: forget its \
+         value, and read it again without the cursor"
+    )]
+    KeyDeletionMissed {
+        /// Where the reader stands.
+        since: Offset,
+    },
     /// Another batch that may have one of the keys has not completed. Nothing was written.
     #[error("another write to the key has not completed yet; nothing was written, try again")]
     KeyContended,
@@ -125,9 +134,8 @@ pub enum PartitionError {
     ConditionWithoutKey,
     /// A key was sent to another partition than its own.
     #[error(
-        "the topic is keyed, and a key of this batch belongs to partition {home}, not to {sent_to}; nothing was \
-         written: let the client choose partitions by murmur2 as Kafka's Java client does (librdkafka needs \
-         partitioner=murmur2_random)"
+        "the topic is keyed, and a key of this batch belongs to partition {home}, not to {sent_to}: do not name the \
+         partition, and let the client choose it by murmur2 (librdkafka needs partitioner=murmur2_random)"
     )]
     MisplacedKey {
         /// The partition of the request.
@@ -333,7 +341,7 @@ impl PartitionError {
             Self::NotLeader { leader: None } | Self::CutOff => ErrorCode::LeaderNotAvailable,
             Self::NotCompacted | Self::NotKeyed | Self::ConditionWithoutKey => ErrorCode::InvalidRequest,
             Self::NotServing => ErrorCode::OffsetNotAvailable,
-            Self::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
+            Self::OffsetOutOfRange { .. } | Self::KeyDeletionMissed { .. } => ErrorCode::OffsetOutOfRange,
             Self::Quarantined { .. } | Self::Lost { .. } | Self::Damaged { is_alone: true, .. } => {
                 ErrorCode::Quarantined
             }

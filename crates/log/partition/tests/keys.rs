@@ -55,7 +55,14 @@ async fn write_since(node: &Node, keys: &[u64], since: i64) -> Result<i64, Parti
 }
 
 async fn read(node: &Node, number: u64, from: Option<Offset>, only_latest: bool) -> KeyRecords {
-    let query = KeyQuery { key: key(number), from, only_latest, records_max: 100, bytes_max: 1 << 20 };
+    let query = KeyQuery {
+        key: key(number),
+        from,
+        only_latest,
+        knows_value: false,
+        records_max: 100,
+        bytes_max: 1 << 20,
+    };
     node.partition.read_key(&query).await.unwrap()
 }
 

@@ -711,6 +711,9 @@ pub struct ReadKeyRequest {
     /// Maximum time to wait if the key has no record there, in milliseconds.
     #[prost(uint32, tag = "8")]
     pub max_wait_ms: u32,
+    /// Whether the reader's last record was no tombstone. The call then fails if the key has no record any more.
+    #[prost(bool, tag = "9")]
+    pub knows_value: bool,
 }
 /// Response to ReadKey.
 #[derive(Clone, PartialEq, ::prost::Message)]

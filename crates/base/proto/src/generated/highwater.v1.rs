@@ -16169,7 +16169,8 @@ pub struct WriteRequest {
     pub transaction: ::core::option::Option<TransactionHandle>,
     /// Writes only if the first record gets this offset, so that nobody else has written since the client has read. All
     /// records must go to one partition. If it ends elsewhere, the call fails with OFFSET_MISMATCH and the status
-    /// ABORTED, and the token stays valid.
+    /// ABORTED, and the token stays valid. A record whose key has moved since partitions were added
+    /// must name its partition.
     #[prost(int64, optional, tag = "5")]
     pub expected_offset: ::core::option::Option<i64>,
     /// For a topic with keyed=true: expected_offset applies only to the keys of the records. They are written unless one
@@ -16243,6 +16244,7 @@ pub struct ReadRequest {
     #[prost(uint32, tag = "7")]
     pub max_message_bytes: u32,
     /// Instead of "partitions": reads the partition that Write chooses for this key, with the records of all its keys.
+    /// Fails with INVALID_REQUEST if the key had another partition before some were added.
     #[prost(bytes = "bytes", optional, tag = "8")]
     pub partition_of_key: ::core::option::Option<::prost::bytes::Bytes>,
     /// With "partition_of_key", for a topic with keyed=true: returns only the records of this key. With wait_ms, the call

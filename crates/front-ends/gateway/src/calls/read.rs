@@ -106,7 +106,8 @@ impl Session {
         if request.only_key || request.only_latest {
             let key =
                 request.partition_of_key.clone().filter(|_| request.only_key && request.partitions.is_empty());
-            let message = "'only_latest' needs 'only_key', which needs 'partition_of_key' and no 'partitions'";
+            let message =
+                "to read one key, give it as 'partition_of_key', set 'only_key', and leave out 'partitions'";
             let key = key.ok_or_else(|| BrokerError::invalid_request(message))?;
             let filter = KeyFilter { key, only_latest: request.only_latest };
             return TopicReader::start_of_key(self, &request.topic, filter, start).await;

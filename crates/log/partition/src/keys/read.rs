@@ -27,6 +27,8 @@ pub struct KeyQuery {
     pub from: Option<Offset>,
     /// Whether only the newest record is wanted.
     pub only_latest: bool,
+    /// Whether the reader has got a value below `from`, so that it must learn of the key's deletion.
+    pub knows_value: bool,
     /// At least 1.
     pub records_max: usize,
     /// The read ends with the record that reaches this size.
@@ -63,15 +65,16 @@ impl Partition {
     /// Reads a key. The result has all records up to its end that were acknowledged before the call. Cancel-safe.
     ///
     /// # Errors
-    /// Returns [`PartitionError::NotKeyed`], an error of [`Partition::fetch`], or an error if this node is no serving
-    /// leader.
+    /// Returns [`PartitionError::NotKeyed`], [`PartitionError::KeyDeletionMissed`], an error of [`Partition::fetch`], or
+    /// an error if this node is no serving leader.
     pub async fn read_key(&self, query: &KeyQuery) -> Result<KeyRecords, PartitionError> {
         self.keyed()?.home.check(&[murmur2(&query.key)])?;
         let read = async {
             loop {
                 let mut search = Search::begin(self, [query.key.clone()].into())?;
-                match read_once(&mut search, query).await {
+                match read_once(self, &mut search, query).await {
                     Err(_) if search.has_lost_start() => {}
+                    Err(PartitionError::KeyDeletionMissed { .. }) if search.is_overtaken() => {}
                     Ok(read) if read.next_offset == read.end && search.is_overtaken() => {}
                     outcome => return outcome,
                 }
@@ -101,14 +104,18 @@ impl KeyWatch {
     }
 }
 
-async fn read_once(search: &mut Search<'_>, query: &KeyQuery) -> Result<KeyRecords, PartitionError> {
+async fn read_once(
+    partition: &Partition,
+    search: &mut Search<'_>,
+    query: &KeyQuery,
+) -> Result<KeyRecords, PartitionError> {
     let (log_start, high_watermark) = (search.log.start, search.log.end);
     let from = query.from.unwrap_or(log_start);
     if !(log_start..=high_watermark).contains(&from) {
         return Err(PartitionError::OffsetOutOfRange { offset: from, log_start, high_watermark });
     }
     let stable_end = search.stable_end.max(from);
-    let (records, reached) = if query.only_latest {
+    let (records, reached): (Vec<_>, _) = if query.only_latest {
         (search.last_in(from..stable_end).await?.into_iter().collect(), stable_end)
     } else {
         let budget = Budget {
@@ -120,6 +127,12 @@ async fn read_once(search: &mut Search<'_>, query: &KeyQuery) -> Result<KeyRecor
         let found = search.forward(from..stable_end, budget).await?;
         (found.records, found.end)
     };
+    // An empty page would tell the reader that its value still holds (K5).
+    let may_lack_tombstone =
+        query.knows_value && records.is_empty() && from < partition.compaction_goals().drop_tombstones_below;
+    if may_lack_tombstone && search.last_in(log_start..stable_end).await?.is_none() {
+        return Err(PartitionError::KeyDeletionMissed { since: from });
+    }
     // An open transaction does not hold up a key that has no record behind it.
     let is_held_back = reached == stable_end && search.first_in(stable_end..high_watermark).await?.is_some();
     let end = if is_held_back { stable_end } else { high_watermark };

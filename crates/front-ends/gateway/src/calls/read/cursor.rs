@@ -36,6 +36,9 @@ pub(super) struct Cursor {
     pub(super) key: Option<Bytes>,
     #[prost(bool, tag = 12)]
     pub(super) only_latest: bool,
+    /// Whether the key's last record before the offset was no tombstone.
+    #[prost(bool, tag = 13)]
+    pub(super) knows_value: bool,
 }
 
 /// The cursor of a reader that goes backward. Its lists have other tags, so that no node takes it for a [`Cursor`].

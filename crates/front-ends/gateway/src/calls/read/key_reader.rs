@@ -60,6 +60,7 @@ impl KeyFilter {
         session: &Session,
         topic: &Topic,
         at: &mut Position,
+        knows_value: bool,
         options: &PageOptions,
         wait: Duration,
     ) -> Result<Page, BrokerError> {
@@ -73,6 +74,7 @@ impl KeyFilter {
             key: self.key.clone(),
             offset: Some(at.offset).filter(|offset| *offset != AT_LOG_START),
             only_latest: self.only_latest,
+            knows_value,
             max_records: options.records_max,
             max_wait_ms: wait.as_micros().div_ceil(1000).try_into().unwrap_or(u32::MAX),
         };
@@ -152,6 +154,7 @@ async fn read_here(broker: &Broker, request: ReadKeyRequest) -> Result<ReadKeyRe
         key: request.key,
         from: request.offset.map(convert::offset).transpose()?,
         only_latest: request.only_latest,
+        knows_value: request.knows_value,
         records_max: request.max_records.clamp(1, PAGE_RECORDS_MAX) as usize,
         bytes_max: FETCH_BYTES_MAX,
     };

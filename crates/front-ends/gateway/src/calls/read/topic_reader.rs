@@ -30,6 +30,8 @@ pub struct TopicReader {
     has_all_partitions: bool,
     /// Set if the only partition is read by key.
     key: Option<KeyFilter>,
+    /// Whether the last record of that key that the reader has returned was no tombstone.
+    knows_value: bool,
 }
 
 /// Where a reader starts in each partition.
@@ -64,7 +66,7 @@ impl TopicReader {
             for (partition, offset) in partitions.into_iter().zip(offsets) {
                 pages.positions.push(Position::new(0, partition, offset.0));
             }
-            Ok(Self { pages, has_all_partitions, key: None })
+            Ok(Self { pages, has_all_partitions, key: None, knows_value: false })
         })
     }
 
@@ -105,6 +107,7 @@ impl TopicReader {
                 record_bytes,
                 key,
                 only_latest,
+                knows_value,
             } = Cursor::parse(cursor)?;
             check_size(partitions.len())?;
             let topic = Topic { name: name.to_owned(), id: topic_id };
@@ -115,7 +118,8 @@ impl TopicReader {
                 pages.positions.push(at);
             }
             let key = key.map(|key| KeyFilter { key, only_latest });
-            let mut reader = Self { pages, has_all_partitions: has_all_partitions && key.is_none(), key };
+            let mut reader =
+                Self { pages, has_all_partitions: has_all_partitions && key.is_none(), key, knows_value };
             reader.refresh().await?;
             if session.cluster().is_restored() {
                 reader.lower_lost_positions().await?;
@@ -148,10 +152,14 @@ impl TopicReader {
         Box::pin(async move {
             if let Some(key) = &self.key {
                 let PageReader { session, topics, positions, .. } = &mut self.pages;
-                return key
-                    .next_page(session, &topics[0], &mut positions[0], options, wait)
-                    .await?
-                    .unless_stuck();
+                let page = key
+                    .next_page(session, &topics[0], &mut positions[0], self.knows_value, options, wait)
+                    .await?;
+                // A search may have left out a later tombstone.
+                let has_all = page.scanned == page.records.len() as u64;
+                self.knows_value =
+                    has_all && page.records.last().map_or(self.knows_value, |last| last.value.is_some());
+                return page.unless_stuck();
             }
             let mut page = self.pages.next_page(options, wait).await?.unless_stuck()?;
             if page.is_at_end && self.has_all_partitions {
@@ -193,6 +201,7 @@ impl TopicReader {
             record_bytes: self.pages.record_bytes,
             key: self.key.as_ref().map(|filter| filter.key.clone()),
             only_latest: self.key.as_ref().is_some_and(|filter| filter.only_latest),
+            knows_value: self.knows_value,
         };
         cursor.to_text()
     }

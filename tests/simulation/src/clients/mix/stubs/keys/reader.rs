@@ -5,7 +5,7 @@ use highwater_client::v1::{ReadRequest, StoredRecord};
 use highwater_types::{ErrorCode, Offset};
 use tokio::time::sleep;
 
-use super::{Keys, key_bytes};
+use super::{Cleanup, Keys, key_bytes};
 use crate::clients::mix::stubs::reader::Place;
 use crate::clients::mix::{Problem, RETRY_INTERVAL};
 use crate::queue_checker::now;
@@ -56,7 +56,8 @@ impl<'a> KeyReader<'a> {
         loop {
             // The small limits end a response within a batch.
             self.request.max_records = *stub.chance.pick(&[1, 5, 0, 0]);
-            let may_be_overtaken = keys.settings.deletes && !self.request.cursor.is_empty();
+            let loses_records = keys.settings.deletes || keys.settings.cleanup == Cleanup::Tombstones;
+            let may_be_overtaken = loses_records && !self.request.cursor.is_empty();
             let refusals: &[_] = if may_be_overtaken { &[ErrorCode::OffsetOutOfRange] } else { &[] };
             let began = keys.history_of(key).now();
             let (page, attempt) = stub.try_call(&who, &self.request, refusals).await?;
