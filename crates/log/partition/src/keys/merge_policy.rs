@@ -2,17 +2,34 @@
 
 use std::ops::Range;
 
-/// Fewer runs are not worth a merge.
+/// Fewer similar runs are not worth a merge.
 const RUNS_MIN: usize = 8;
 /// A merge keeps a file open for each.
 const RUNS_MAX: usize = 64;
-/// A merge puts each entry into a run at least this many times as large, so it is written six times at most.
+/// A merge of similar runs puts each entry into a run at least this many times as large, so it is written about six
+/// times at most.
 const GROWTH: u64 = 4;
 /// Such a merge writes 200 MB, and takes about a second.
 const ENTRIES_MAX: u64 = 1 << 24;
 
-/// Takes the number of entries in each of some adjacent runs. Returns the cheapest merge that is due.
+/// Takes the number of entries in each of some adjacent runs. Returns a merge that is due.
 pub(super) fn next_merge(sizes: &[u64]) -> Option<Range<usize>> {
+    small_before_large(sizes).or_else(|| cheapest_of_similar(sizes))
+}
+
+/// No new run can join these. After each burst of records, the runs of the quiet time before it would stay.
+fn small_before_large(sizes: &[u64]) -> Option<Range<usize>> {
+    sizes.iter().enumerate().find_map(|(large, size)| {
+        let totals = sizes[..large].iter().rev().take(RUNS_MAX).scan(0, |total, small| {
+            *total += small;
+            Some(*total)
+        });
+        let count = totals.take_while(|total| total * GROWTH <= *size).count();
+        (count > 1).then(|| large - count..large)
+    })
+}
+
+fn cheapest_of_similar(sizes: &[u64]) -> Option<Range<usize>> {
     let beginning_at = |first: usize| {
         let (mut total, mut largest) = (0, 0);
         for (count, size) in (1..=RUNS_MAX).zip(&sizes[first..]) {
