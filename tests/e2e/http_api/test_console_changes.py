@@ -216,7 +216,7 @@ def test_a_stuck_group_leads_to_its_transaction_which_can_be_aborted(console, no
 
 @both_ways
 def test_a_crashed_member_can_be_removed(console, api, by):
-    group, token = f"deserted-{by}", ""
+    group, token = f"orphaned-{by}", ""
     api.post("/topics", name=group, partitions=1)
     for _ in range(2):
         poll = {"topics": [group], "token": token, "instance_id": "biller-1"}
