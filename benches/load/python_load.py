@@ -62,8 +62,8 @@ class Load:
         self._report()
         node.Commit(CommitRequest(group=self._group, token=request.token, leave=True), timeout=PATIENCE_SECONDS)
 
-    def poll_many(self) -> None:
-        self.poll(10 * RECORDS_PER_CALL)
+    def poll_default(self) -> None:
+        self.poll(max_records=0)
 
     def produce_alike(self) -> None:
         """Only the flush sends, so the batches are those of a Write."""

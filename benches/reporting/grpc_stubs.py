@@ -18,7 +18,7 @@ from .tools import BENCHES, run
 RECORDS, PARTITIONS = 200_000, 12
 CONFLUENT_KAFKA_VERSION = "2.16.2"
 # The loads of python_load.py.
-STUBS = {"write": "`Write`, 500 records", "poll": "`Poll`, 500 records", "poll_many": "`Poll`, 5,000 records"}
+STUBS = {"write": "`Write`, 500 records", "poll": "`Poll`, 500 records", "poll_default": "`Poll`, default settings"}
 CONFLUENT_KAFKA = {
     "produce_alike": "flushes after 500 records", "produce": "`linger.ms=100`",
     "consume_alike": "fetches and commits 500 records", "consume": "default fetch sizes and commits",
@@ -26,7 +26,7 @@ CONFLUENT_KAFKA = {
 # The rows, by their topic. All readers get the same batches.
 COMPARISONS = {
     "written": [("write", "produce_alike"), ("write", "produce")],
-    "read": [("poll", "consume_alike"), ("poll", "consume"), ("poll_many", "consume")],
+    "read": [("poll", "consume_alike"), ("poll", "consume"), ("poll_default", "consume")],
 }
 
 
