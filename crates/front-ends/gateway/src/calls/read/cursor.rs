@@ -37,7 +37,7 @@ pub(super) struct Cursor {
     #[prost(bool, tag = 12)]
     pub(super) only_latest: bool,
     /// Whether the key's last record before the offset was no tombstone.
-    #[prost(bool, tag = 13)]
+    #[prost(bool, tag = 14)]
     pub(super) knows_value: bool,
 }
 
