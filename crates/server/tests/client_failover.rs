@@ -1,11 +1,11 @@
 //! Tests that an idempotent producer of the Rust client keeps its sequence numbers: while the leader of a partition is
-//! restarted, and when another topic is deleted. Every record must be acknowledged once and in order.
+//! restarted, and when a topic is deleted. Every record must be acknowledged once and in order.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_client::{Client, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition};
 use highwater_harness::soon;
-use highwater_proto::v1::DeleteTopicRequest;
+use highwater_proto::v1::{DeleteTopicRequest, UndeleteTopicRequest};
 use highwater_records::split_batches;
 use highwater_server::NodeConfig;
 use highwater_types::{NodeId, Offset, PartitionIndex};
@@ -124,5 +124,27 @@ async fn deleting_a_topic_does_not_restart_the_sequence_numbers_of_others() {
     let batches = data.batches.into_iter().flat_map(split_batches).map(|batch| batch.expect("a batch"));
     let places: Vec<_> = batches.map(|batch| (batch.producer_epoch().0, batch.base_sequence().0)).collect();
     assert_eq!(places, [(0, 0), (0, 1)]);
+    soon("it stops", node.stop()).await;
+}
+
+#[tokio::test]
+async fn a_record_for_an_undeleted_topic_is_not_taken_for_a_duplicate() {
+    let node = TestNode::start().await;
+    node.create(TOPIC, 1, &[]).await;
+    let client = Client::connect([node.node.grpc_address().to_string()]).expect("an address");
+    let producer = client.producer(ProducerConfig::default()).expect("a producer");
+    let send = async || producer.send(TOPIC, record(0)).await?.wait().await;
+    let mut last = soon("it is delivered", send()).await.expect("acknowledged").offset;
+    let delete = DeleteTopicRequest { topic: TOPIC.to_owned(), ..Default::default() };
+    node.admin().await.delete_topic(delete).await.expect("deleted");
+    soon("the topic is gone", async {
+        while let Ok(delivered) = send().await {
+            last = delivered.offset;
+        }
+    })
+    .await;
+    let undelete = UndeleteTopicRequest { topic: TOPIC.to_owned(), ..Default::default() };
+    node.admin().await.undelete_topic(undelete).await.expect("undeleted");
+    assert_eq!(soon("it is delivered", send()).await.expect("acknowledged").offset, Offset(last.0 + 1));
     soon("it stops", node.stop()).await;
 }

@@ -67,10 +67,10 @@ impl Identities {
         self.current
     }
 
-    /// Discards the producer id. Called when a partition has used up all epochs of the id. All partitions that
+    /// Discards the producer id, because a partition can no longer start at sequence 0 with it. All partitions that
     /// need a new id will share the next one.
     pub(crate) fn discard(&mut self) {
-        self.current = None;
+        self.current.take_if(|current| *current != Identity::NONE);
     }
 
     /// Requests an identity if no request is in progress and the retry delay has elapsed.

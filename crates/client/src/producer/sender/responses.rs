@@ -97,6 +97,9 @@ impl Sender {
         if finished.as_ref().is_some_and(is_gone) {
             // Keep the routes of other topics even if they have nothing to send, because they know the next sequence numbers.
             self.routes.retain(|other, (route, _)| other.topic_id != key.topic_id || !route.queue.is_empty());
+            // The topic's partitions may still take batches: on a node that is behind, or after an undeletion. A new
+            // route starts at sequence 0, which they would take for a duplicate under the same producer id.
+            self.identities.discard();
         }
         finished
     }
