@@ -181,6 +181,8 @@ pub const PRODUCE_LANE_STALL_MS: u64 = 1000;
 pub const PRODUCE_TIMEOUT_MS_DEFAULT: u64 = 30_000;
 /// Maximum timeout of a produce request.
 pub const PRODUCE_TIMEOUT_MS_MAX: u64 = 5 * 60 * 1000;
+/// The clocks of nodes agree if they are this close. Even machines without NTP usually are, and a ping takes far less.
+pub const CLOCK_TOLERANCE_MS: u64 = 5000;
 /// Timeout for a change to the cluster metadata. Shorter than the client's timeout, so that the client learns
 /// what prevented the change.
 pub const ADMIN_TIMEOUT_MS: u64 = 25_000;

@@ -1,6 +1,6 @@
 //! The requests to a coordinator, each with its own type of answer. Any of them may be lost, late or repeated.
 
-use highwater_types::{Marker, PartitionId, PartitionIndex, ProducerId, TransactionNumber};
+use highwater_types::{Marker, PartitionId, PartitionIndex, ProducerId, TimestampMs, TransactionNumber};
 
 use crate::{Answer, Context, Coordinator, Markers, Outcome, Producer, Transaction, TransactionError};
 
@@ -109,6 +109,9 @@ pub enum TransactionFilter {
     All,
     /// The ids whose transaction may hold readers back.
     Unfinished,
+    /// The ids that [may have aborted](crate::Status::may_have_aborted_since) at or after this time. A released version
+    /// lists all ids instead.
+    AbortedSince(TimestampMs),
 }
 
 /// The answer to a [`List`].

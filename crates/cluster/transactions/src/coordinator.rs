@@ -157,6 +157,10 @@ impl Coordinator {
                 transactions: self.unfinished.keys().map(summary).collect(),
                 owed: self.state.owed.all().cloned().collect(),
             },
+            TransactionFilter::AbortedSince(time) => {
+                let aborted = self.state.ids.iter().filter(|(_, id)| id.status.may_have_aborted_since(time));
+                Listing { transactions: aborted.map(|(id, _)| summary(id)).collect(), owed: Vec::new() }
+            }
         }
     }
 

@@ -58,6 +58,15 @@ impl Status {
         TransactionKey { producer: self.writer.id(), number: self.number }
     }
 
+    /// Returns whether the last transaction that ended was aborted, and the id has changed at or after `time`.
+    pub fn may_have_aborted_since(&self, time: TimestampMs) -> bool {
+        let outcome = match self.phase {
+            Phase::Prepare(outcome) | Phase::Complete(outcome) => Some(outcome),
+            Phase::Empty | Phase::Ongoing => self.last_end.map(|end| end.outcome),
+        };
+        outcome == Some(Outcome::Abort) && self.updated_at >= time
+    }
+
     /// Returns how long an unfinished transaction has held readers back.
     pub fn age_ms(&self, now: TimestampMs) -> Option<u64> {
         self.phase.is_unfinished().then(|| now.0.saturating_sub(self.began_at.0).max(0).unsigned_abs())

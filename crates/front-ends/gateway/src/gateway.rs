@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 use crate::access::{Access, Rights};
 use crate::browser_logins::{BrowserLogins, IssuedLogins};
 use crate::calls::groups::stalls::Stalls;
-use crate::calls::poll::RecentAborts;
 use crate::forward::{Forwarding, Origin};
 use crate::{ClusterView, Session};
 
@@ -23,7 +22,6 @@ struct Shared {
     forwarding: Forwarding,
     issued: IssuedLogins,
     stalls: Arc<Mutex<Stalls>>,
-    aborts: Arc<Mutex<RecentAborts>>,
 }
 
 impl Gateway {
@@ -35,16 +33,14 @@ impl Gateway {
             forwarding,
             issued: IssuedLogins::default(),
             stalls: Arc::default(),
-            aborts: Arc::default(),
         }))
     }
 
     /// Opens a session for a sender with these rights. This is cheap enough to do for each request.
     pub fn session(&self, rights: Rights, origin: Origin) -> Session {
-        let Shared { broker, access, forwarding, stalls, aborts, .. } = &*self.0;
+        let Shared { broker, access, forwarding, stalls, .. } = &*self.0;
         let (forwarding, quotas) = (forwarding.on_behalf_of(&rights), access.quotas().clone());
-        let (stalls, aborts) = (Arc::clone(stalls), Arc::clone(aborts));
-        Session { broker: Arc::clone(broker), forwarding, quotas, stalls, aborts, rights, origin }
+        Session { broker: Arc::clone(broker), forwarding, quotas, stalls: Arc::clone(stalls), rights, origin }
     }
 
     /// Returns the part that checks logins.

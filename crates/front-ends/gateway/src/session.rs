@@ -14,7 +14,6 @@ use parking_lot::Mutex;
 
 use crate::access::Rights;
 use crate::calls::groups::stalls::Stalls;
-use crate::calls::poll::RecentAborts;
 use crate::forward::{Forwarding, Origin};
 use crate::quotas::meter::Meter;
 use crate::quotas::{Counted, Quotas};
@@ -27,7 +26,6 @@ pub struct Session {
     pub(crate) forwarding: Forwarding,
     pub(crate) quotas: Quotas,
     pub(crate) stalls: Arc<Mutex<Stalls>>,
-    pub(crate) aborts: Arc<Mutex<RecentAborts>>,
     pub(crate) rights: Rights,
     pub(crate) origin: Origin,
 }

@@ -14,14 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_types::limits::CLOCK_TOLERANCE_MS;
 use highwater_types::{Clock, NodeId, TimestampMs};
 use parking_lot::RwLock;
 use tokio::time::Instant;
 
 use crate::Vitals;
 
-/// Clocks agree if they are this close. Even machines without NTP usually are, and a ping takes far less.
-const TOLERANCE_MS: u64 = 5000;
 /// Time for which a single node ignores a jump. An operator needs that long to act on an alert.
 const DISTRUST: Duration = Duration::from_secs(3600);
 /// A silent node's clock may have been corrected since.
@@ -79,7 +78,7 @@ struct Reading {
 }
 
 fn agree(one: i64, other: i64) -> bool {
-    one.abs_diff(other) <= TOLERANCE_MS
+    one.abs_diff(other) <= CLOCK_TOLERANCE_MS
 }
 
 impl ClusterClock {
@@ -92,7 +91,8 @@ impl ClusterClock {
             state: RwLock::new(State {
                 now,
                 latest: now,
-                floor: last_agreed.map(|time| time.0.saturating_sub_unsigned(TOLERANCE_MS + suspended_ms)),
+                floor: last_agreed
+                    .map(|time| time.0.saturating_sub_unsigned(CLOCK_TOLERANCE_MS + suspended_ms)),
                 ..State::default()
             }),
         }

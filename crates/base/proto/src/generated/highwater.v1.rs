@@ -16376,7 +16376,7 @@ pub struct CommitRequest {
     /// is repeated, it can fail with UNKNOWN_MEMBER. It is better to end the transaction, and then leave with "abandon".
     ///
     /// Without "transaction", a member with manual_commit leaves as with "abandon" if it has ever committed in a
-    /// transaction. It also does if its host has aborted a transaction on this node since the Poll.
+    /// transaction. It also does if one of its user's transactions may have been aborted since the Poll.
     #[prost(bool, tag = "4")]
     pub leave: bool,
     /// With "leave": commits nothing, so that the next owner gets the records that are not committed yet.

@@ -1,6 +1,6 @@
 //! What one node sends to another: a call to a coordinator, or a coordinator's markers to the leader of participants.
 
-use highwater_types::{PartitionIndex, TransactionNumber};
+use highwater_types::{PartitionIndex, TimestampMs, TransactionNumber};
 use prost::{Message, Oneof};
 
 use super::{DecodeError, MarkersMessage, PartitionMessage, ProducerMessage};
@@ -11,8 +11,13 @@ use crate::{
 impl<R: Request> Call<R> {
     /// Encodes the call for the coordinator's node.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let action = Some(ActionMessage::new(self.request.action()));
-        CallMessage { shard: self.shard.0, id: self.id.clone(), action }.encode_to_vec()
+        let action = self.request.action();
+        let aborted_since_ms = match action {
+            Action::List(List { filter: TransactionFilter::AbortedSince(time) }) => Some(time.0),
+            _ => None,
+        };
+        let action = Some(ActionMessage::new(action));
+        CallMessage { shard: self.shard.0, id: self.id.clone(), action, aborted_since_ms }.encode_to_vec()
     }
 }
 
@@ -22,9 +27,9 @@ impl Call<Action> {
     /// # Errors
     /// Returns an error if the call is damaged or from a newer version.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let CallMessage { shard, id, action } = CallMessage::decode(bytes)?;
+        let CallMessage { shard, id, action, aborted_since_ms } = CallMessage::decode(bytes)?;
         let Some(action) = action else { return Err(DecodeError::UnknownAction { id }) };
-        Ok(Self { shard: PartitionIndex(shard), id, request: action.read()? })
+        Ok(Self { shard: PartitionIndex(shard), id, request: action.read(aborted_since_ms.map(TimestampMs))? })
     }
 }
 
@@ -51,6 +56,9 @@ struct CallMessage {
     id: String,
     #[prost(oneof = "ActionMessage", tags = "3, 4, 5, 6, 7, 8")]
     action: Option<ActionMessage>,
+    /// Narrows a list of all ids. It is no action of its own, because a released version would refuse that.
+    #[prost(int64, optional, tag = "9")]
+    aborted_since_ms: Option<i64>,
 }
 
 #[derive(Oneof)]
@@ -122,7 +130,7 @@ impl ActionMessage {
         }
     }
 
-    fn read(self) -> Result<Action, DecodeError> {
+    fn read(self, aborted_since: Option<TimestampMs>) -> Result<Action, DecodeError> {
         Ok(match self {
             Self::Init(InitMessage { timeout_ms, current }) => {
                 Action::Init(Init { timeout_ms, current: current.map(ProducerMessage::read).transpose()? })
@@ -141,7 +149,9 @@ impl ActionMessage {
             Self::AbortNumber(number) => Action::Abort(Abort { number: TransactionNumber(number) }),
             Self::Describe(()) => Action::Describe(Describe),
             Self::ListOnlyUnfinished(true) => Action::List(List { filter: TransactionFilter::Unfinished }),
-            Self::ListOnlyUnfinished(false) => Action::List(List { filter: TransactionFilter::All }),
+            Self::ListOnlyUnfinished(false) => Action::List(List {
+                filter: aborted_since.map_or(TransactionFilter::All, TransactionFilter::AbortedSince),
+            }),
         })
     }
 }

@@ -166,6 +166,7 @@ fn calls_and_markers_keep_their_bytes() {
     assert_call(Describe, "3a00");
     assert_call(List { filter: TransactionFilter::All }, "4000");
     assert_call(List { filter: TransactionFilter::Unfinished }, "4001");
+    assert_call(List { filter: TransactionFilter::AbortedSince(TimestampMs(7)) }, "4000 4807");
 
     let bytes = hex(&commit_markers_hex());
     assert_eq!(commit_markers().to_bytes(), bytes);

@@ -10,7 +10,6 @@
 mod member;
 mod owned_partitions;
 mod pace;
-mod recent_aborts;
 mod token;
 
 use std::net::SocketAddr;
@@ -26,7 +25,6 @@ use tokio::time::Instant;
 
 use self::member::{Interruption, LEASE_SLACK_MS, Member, is_fenced};
 use self::owned_partitions::{OwnedPartitions, is_lasting};
-pub(crate) use self::recent_aborts::RecentAborts;
 use self::token::Token;
 use super::authorize::Authorize as _;
 use super::groups::convert::{group, instance, subscription};
@@ -97,7 +95,11 @@ impl Session {
             let member = Member::new(self, &token)?;
             let mut offsets = if request.abandon { Vec::new() } else { token.uncommitted() };
             // Its transaction has either committed these offsets, or was aborted, and the records must come again.
-            if request.leave && !is_in_transaction && !offsets.is_empty() && member.uses_transactions().await? {
+            if request.leave
+                && !is_in_transaction
+                && !offsets.is_empty()
+                && member.may_use_transactions().await?
+            {
                 offsets.clear();
             }
             if let Err(error) = member.commit(offsets, request.transaction).await {

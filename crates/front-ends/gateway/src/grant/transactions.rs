@@ -3,9 +3,7 @@
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, ClientConnection, LeaderHint, PartitionRef};
 use highwater_consumer_groups::GroupName;
-use highwater_transactions::{
-    Abort, Describe, End, Ended, Enlist, Init, Outcome, Producer, Request, Transaction,
-};
+use highwater_transactions::{Abort, Describe, End, Ended, Enlist, Init, Producer, Request, Transaction};
 use highwater_types::{ErrorCode, NodeId, PartitionId, PartitionIndex, TransactionNumber};
 
 use crate::forward::missing_result;
@@ -59,9 +57,6 @@ impl Grant<'_, to::Transact> {
 
     /// Commits or aborts, and returns the producer of the next transaction.
     pub fn end(&self, end: End) -> Pending<'_, Producer> {
-        if end.outcome == Outcome::Abort {
-            self.session.note_abort();
-        }
         Box::pin(async move {
             match self.ask(end, None).await? {
                 Ended::Next(next) => Ok(next),
@@ -88,7 +83,6 @@ impl Grant<'_, to::Transact> {
             user = self.session.rights.user(),
             "asked to abort a transaction"
         );
-        self.session.note_abort();
         self.ask(Abort { number }, None).await
     }
 }

@@ -5,17 +5,18 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_broker::BrokerError;
+use highwater_broker::{BrokerError, TransactionFilter};
 use highwater_consumer_groups::GroupName;
 use highwater_proto::v1;
-use highwater_types::ErrorCode;
+use highwater_types::limits::CLOCK_TOLERANCE_MS;
+use highwater_types::{ErrorCode, TimestampMs};
 use tokio::time::{Instant, sleep};
 
 use super::token::Token;
-use crate::Session;
 use crate::calls::read::{ELECTION_PATIENCE, may_pass};
 use crate::convert::broker_error::from_detail;
 use crate::forward::{CallKind, missing_result, timed_out};
+use crate::{Session, to};
 
 /// The coordinator waits this much longer than the lease, because it counts from a heartbeat before the response.
 pub(super) const LEASE_SLACK_MS: u32 = 1000;
@@ -94,15 +95,28 @@ impl<'a> Member<'a> {
         }
     }
 
-    /// Returns whether only a transaction may commit the member's records, as far as the cluster can tell.
-    pub(super) async fn uses_transactions(&self) -> Result<bool, BrokerError> {
+    /// Returns whether the member's records may belong to a transaction, so that nothing else must commit them.
+    ///
+    /// A member's first transaction can fail before the group hears of it, and no request links the two. Any abort since
+    /// the `Poll` therefore counts, if the user may use its transactional id. If it was another program's, the records
+    /// come once more than necessary.
+    pub(super) async fn may_use_transactions(&self) -> Result<bool, BrokerError> {
         if !self.token.is_manual {
             return Ok(false);
         }
-        if self.session.has_aborted_since(self.token.pace.sent_at()) {
+        if self.members().await?.iter().any(|it| it.member_id == self.token.member_id && it.uses_transactions) {
             return Ok(true);
         }
-        Ok(self.members().await?.iter().any(|it| it.member_id == self.token.member_id && it.uses_transactions))
+        // The times of the `Poll` and of the abort can come from two nodes.
+        let since = TimestampMs(self.token.pace.sent_at().0.saturating_sub_unsigned(CLOCK_TOLERANCE_MS));
+        let Some(transactional_id) = self.ask(since, id_aborted_since).await? else { return Ok(false) };
+        tracing::info!(
+            group = self.token.group,
+            member = self.token.member_id,
+            transactional_id,
+            "a member leaves after an abort that may be its own, so its last records come again"
+        );
+        Ok(true)
     }
 
     async fn holder_of(&self, instance_id: &str) -> Result<Option<v1::GroupMember>, BrokerError> {
@@ -271,6 +285,21 @@ impl<'a> Member<'a> {
             }
         })
     }
+}
+
+/// Finds one of the user's transactional ids whose transaction may have been aborted at or after `since`.
+fn id_aborted_since(
+    session: &Session,
+    since: TimestampMs,
+) -> BoxFuture<'_, Result<Option<String>, BrokerError>> {
+    Box::pin(async move {
+        let mut list = session.broker.transactions().list(TransactionFilter::AbortedSince(since)).await;
+        let mut aborted = list.transactions.into_iter().filter(|it| it.status.may_have_aborted_since(since));
+        match aborted.find(|it| session.rights.may(to::Transact, &it.id)) {
+            Some(transaction) => Ok(Some(transaction.id)),
+            None => list.errors.pop().map_or(Ok(None), Err),
+        }
+    })
 }
 
 /// Returns whether other members may have got the member's partitions.
