@@ -1,9 +1,10 @@
 //! Wall clocks of simulated machines. They show the simulated time plus any jumps injected as faults.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::time::Duration;
 
 use highwater_types::{Clock, TimestampMs};
+
+use crate::process::simulated_time;
 
 /// Time at the start of a run: November 14, 2023.
 pub(crate) const EPOCH_MS: i64 = 1_700_000_000_000;
@@ -36,8 +37,9 @@ impl MachineClock {
 
 impl Clock for MachineClock {
     fn now(&self) -> TimestampMs {
-        if !self.is_down.load(Ordering::Relaxed) && turmoil::in_simulation() {
-            let elapsed = turmoil::sim_elapsed().unwrap_or(Duration::ZERO);
+        if !self.is_down.load(Ordering::Relaxed)
+            && let Some(elapsed) = simulated_time()
+        {
             let elapsed_ms = i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX);
             let now_ms = EPOCH_MS + elapsed_ms + self.skew_ms.load(Ordering::Relaxed);
             self.last_ms.store(now_ms, Ordering::Relaxed);

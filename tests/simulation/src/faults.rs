@@ -48,6 +48,8 @@ pub(crate) enum FaultKind {
     /// A node is killed, and a bit flips in a recent batch of each of its partitions. It can hit all nodes, but no batch
     /// twice. The mix draws it only if no fault may cost a disk, which could have the last copy.
     DamagedBatches,
+    /// A node's process takes no step for a while. Its connections stay open. Only the mix draws it.
+    Pause,
 }
 
 impl FaultKind {
@@ -110,6 +112,7 @@ impl FaultKind {
                 | Self::Drop
                 | Self::SlowDisk
                 | Self::FullDisk
+                | Self::Pause
         )
     }
 }

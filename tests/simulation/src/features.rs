@@ -13,6 +13,7 @@ pub(crate) enum Feature {
     VirtualHosts,
     OrderedQueue,
     DamagedBatches,
+    Pauses,
 }
 
 impl Feature {
@@ -24,6 +25,7 @@ impl Feature {
             Self::VirtualHosts => seed % 13 == 11,
             Self::OrderedQueue => seed % 6 == 1,
             Self::DamagedBatches => SeededRandom::new(seed, "damage").one_in(2),
+            Self::Pauses => seed % 5 < 2,
         }
     }
 }

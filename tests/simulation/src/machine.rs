@@ -21,7 +21,7 @@ use tokio::sync::Notify;
 
 use crate::certificates::NodeCertificate;
 use crate::clock::MachineClock;
-use crate::network::{self, AMQP_PORT, GRPC_PORT, Identity, KAFKA_PORT, PEER_PORT, SimNetwork, SimStream};
+use crate::network::{AMQP_PORT, GRPC_PORT, Identity, KAFKA_PORT, PEER_PORT, SimNetwork, SimStream};
 use crate::seeded_random::SeededRandom;
 use crate::trace::Trace;
 
@@ -268,7 +268,7 @@ impl Machine {
     async fn parts(&self) -> std::io::Result<NodeEnvironment> {
         let tls = self.certificate.as_ref().map(|certificate| certificate.tls.clone());
         let listen = async |port, application| {
-            let listener = network::listen(port).await?;
+            let listener = self.network.listen(port).await?;
             Ok::<_, std::io::Error>(match &tls {
                 Some(tls) => listener.secured(tls.clone(), application, PlainClients::Refused),
                 None => listener,

@@ -8,18 +8,20 @@ use std::task::{Context, Poll, ready};
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
-use futures_util::{Stream, stream};
+use futures_util::{Stream, TryStreamExt as _, stream};
 use highwater_peer::{CertifiedStream, Dialer, PeerStream};
 use highwater_server::{ClientStream, Listener};
 use highwater_tls::{Application, CertificateOwner, ClientTls, NodeTls};
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
+use tokio_util::either::Either;
 use tonic::transport::{Channel, Endpoint};
 use tower_service::Service;
 use turmoil::net::{TcpListener, TcpStream};
 
 use crate::firewall::{Filter, Firewall};
+use crate::kernel::{Kernel, Socket};
 use crate::seeded_random::SeededRandom;
 
 /// gRPC port on every machine.
@@ -32,11 +34,27 @@ pub(crate) const AMQP_PORT: u16 = 5672;
 pub(crate) const PEER_PORT: u16 = 7401;
 
 /// A simulated connection. Only the end that has dialed filters packets.
-pub(crate) struct SimStream(TcpStream, Filter);
+pub(crate) struct SimStream {
+    socket: Either<TcpStream, DuplexStream>,
+    peer: Option<SocketAddr>,
+    filter: Filter,
+}
+
+impl From<TcpStream> for SimStream {
+    fn from(stream: TcpStream) -> Self {
+        Self { peer: stream.peer_addr().ok(), socket: Either::Left(stream), filter: Filter::default() }
+    }
+}
+
+impl From<Socket> for SimStream {
+    fn from((stream, peer): Socket) -> Self {
+        Self { peer, socket: Either::Right(stream), filter: Filter::default() }
+    }
+}
 
 impl ClientStream for SimStream {
     fn peer(&self) -> Option<SocketAddr> {
-        self.0.peer_addr().ok()
+        self.peer
     }
 }
 
@@ -48,9 +66,9 @@ impl AsyncRead for SimStream {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         loop {
-            let result = ready!(Pin::new(&mut self.0).poll_read(context, buffer));
+            let result = ready!(Pin::new(&mut self.socket).poll_read(context, buffer));
             let read = buffer.filled().len() - before;
-            if !self.1.drops(read) {
+            if !self.filter.drops(read) {
                 return Poll::Ready(result);
             }
             buffer.set_filled(before);
@@ -68,33 +86,24 @@ impl AsyncWrite for SimStream {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if self.1.drops(bytes.len()) {
+        if self.filter.drops(bytes.len()) {
             return Poll::Ready(Ok(bytes.len()));
         }
-        Pin::new(&mut self.0).poll_write(context, bytes)
+        Pin::new(&mut self.socket).poll_write(context, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
+        Pin::new(&mut self.socket).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
+        Pin::new(&mut self.socket).poll_shutdown(context)
     }
-}
-
-/// Listens on a port of this machine.
-///
-/// # Errors
-/// Returns an error if the port is already in use.
-pub(crate) async fn listen(port: u16) -> io::Result<Listener> {
-    let listener = TcpListener::bind(("0.0.0.0", port)).await?;
-    Ok(Listener::new(SocketAddr::from(([127, 0, 0, 1], port)), accepted(listener)))
 }
 
 fn accepted(listener: TcpListener) -> impl Stream<Item = io::Result<SimStream>> + Send {
     stream::unfold(listener, |listener| async move {
-        let accepted = listener.accept().await.map(|(stream, _)| SimStream(stream, Filter::default()));
+        let accepted = listener.accept().await.map(|(stream, _)| stream.into());
         Some((accepted, listener))
     })
 }
@@ -114,13 +123,31 @@ pub(crate) struct SimNetwork {
     chance: Arc<SeededRandom>,
     identity: Identity,
     pub(crate) firewall: Arc<Firewall>,
+    /// Set if the machine's process runs outside turmoil.
+    pub(crate) kernel: Option<Arc<Kernel>>,
 }
 
 impl SimNetwork {
     /// Creates a network for one machine. `chance` decides whether a connection attempt over a cut link fails
     /// or hangs.
     pub(crate) fn new(chance: Arc<SeededRandom>, identity: Identity) -> Self {
-        Self { chance, identity, firewall: Arc::default() }
+        Self { chance, identity, firewall: Arc::default(), kernel: None }
+    }
+
+    /// Listens on a port of this machine.
+    ///
+    /// # Errors
+    /// Returns an error if the port is already in use.
+    pub(crate) async fn listen(&self, port: u16) -> io::Result<Listener> {
+        let address = SocketAddr::from(([127, 0, 0, 1], port));
+        let Some(kernel) = &self.kernel else {
+            return Ok(Listener::new(address, accepted(TcpListener::bind(("0.0.0.0", port)).await?)));
+        };
+        let mut sockets = kernel.listen(port);
+        Ok(Listener::new(
+            address,
+            stream::poll_fn(move |context| sockets.poll_recv(context)).map_ok(SimStream::from),
+        ))
     }
 
     /// Connects to `address`, given as `host:port`.
@@ -139,8 +166,12 @@ impl SimNetwork {
         if filter.drops(1) {
             return std::future::pending().await;
         }
-        let stream = match TcpStream::connect((host, port)).await {
-            Ok(stream) => SimStream(stream, filter),
+        let connected = match &self.kernel {
+            Some(kernel) => kernel.connect(host, port).await.map(SimStream::from),
+            None => TcpStream::connect((host, port)).await.map(SimStream::from),
+        };
+        let stream = match connected {
+            Ok(stream) => SimStream { filter, ..stream },
             // Some routers report an unreachable host, while others silently drop the packets.
             Err(_) if self.chance.one_in(2) => std::future::pending().await,
             Err(error) => return Err(error),

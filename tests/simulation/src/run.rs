@@ -19,6 +19,7 @@ use crate::faults::{FaultKind, Schedule};
 use crate::features::Feature;
 use crate::hardship::{self, Hardship};
 use crate::impairment::{Impairment, LASTS_MS, LEAD_IN};
+use crate::kernel::Kernel;
 use crate::machine::{Machine, NodeState, START_TIMEOUT};
 use crate::network::Identity;
 use crate::replicas;
@@ -26,7 +27,7 @@ use crate::simulator::{Clients, LATENCY_MAX, SYNC_MS_MAX, Simulator};
 use crate::trace::Trace;
 
 /// Simulated time per step.
-const TICK: Duration = Duration::from_millis(2);
+pub(crate) const TICK: Duration = Duration::from_millis(2);
 /// Timeout for the cluster to start and create its topics.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for the cluster to heal after the last fault, including the final check.
@@ -131,6 +132,9 @@ fn schedule(options: &Options) -> Schedule {
         if options.faults.is_empty() && keeps_disks && Feature::DamagedBatches.is_in(seed) {
             schedule.kinds.push(FaultKind::DamagedBatches);
         }
+        if options.faults.is_empty() && Feature::Pauses.is_in(seed) {
+            schedule.kinds.push(FaultKind::Pause);
+        }
     }
     if options.hardship.is_some() {
         (schedule.kinds, schedule.length) = (Vec::new(), hardship::LASTS_MAX);
@@ -172,7 +176,11 @@ fn build<'a>(
     let mut sim = empty_world(options.seed);
     let machine = |node| {
         let certificate = certificates.map(|certificates| certificates.of_node(NodeId(node)));
-        Machine::new(options.seed, node, certificate, shared.bucket.clone(), Arc::clone(trace))
+        let mut machine =
+            Machine::new(options.seed, node, certificate, shared.bucket.clone(), Arc::clone(trace));
+        // Relaying all bytes takes time, so the other runs go without.
+        machine.network.kernel = schedule.kinds.contains(&FaultKind::Pause).then(|| Arc::new(Kernel::new()));
+        machine
     };
     let machines: Vec<_> = (1..=shared.load.nodes).map(machine).map(Arc::new).collect();
     let twin = options.has_operator.then(|| {
@@ -198,7 +206,10 @@ fn build<'a>(
         sim.host(machine.name.as_str(), move || {
             let machine = Arc::clone(&software);
             async move {
-                machine.run().await;
+                match &machine.network.kernel {
+                    Some(kernel) => kernel.run().await,
+                    None => machine.run().await,
+                }
                 Ok(())
             }
         });

@@ -15,6 +15,8 @@ use crate::console::{Console, Order};
 use crate::faults::{FaultKind, Schedule};
 use crate::links::Links;
 use crate::machine::{Machine, NodeState};
+use crate::process::Process;
+use crate::run::TICK;
 use crate::seeded_random::SeededRandom;
 use crate::trace::Trace;
 
@@ -64,6 +66,8 @@ pub(crate) struct Clients {
 pub(crate) struct Simulator<'a> {
     pub(crate) sim: Sim<'a>,
     pub(crate) machines: Vec<Arc<Machine>>,
+    /// The running processes that can be paused, by the index of their machine.
+    processes: BTreeMap<usize, Process>,
     clients: Clients,
     links: Links,
     chance: SeededRandom,
@@ -98,9 +102,10 @@ impl<'a> Simulator<'a> {
         (seed, schedule): (u64, Schedule),
         trace: Arc<Trace>,
     ) -> Self {
-        Self {
+        let mut simulator = Self {
             sim,
             machines,
+            processes: BTreeMap::new(),
             clients,
             links: Links::default(),
             chance: SeededRandom::new(seed, "faults"),
@@ -115,7 +120,9 @@ impl<'a> Simulator<'a> {
             snapshot: SimDisk::new(seed),
             loss: None,
             trace,
-        }
+        };
+        (0..simulator.machines.len()).for_each(|index| simulator.start_process(index));
+        simulator
     }
 
     /// Returns the simulated time since the start of the run.
@@ -148,6 +155,7 @@ impl<'a> Simulator<'a> {
     pub(crate) fn heal(&mut self) {
         self.trace.note_at(self.now(), "all faults are over");
         self.has_faults = false;
+        self.processes.values_mut().for_each(|process| process.paused_until = Duration::ZERO);
         for action in std::mem::take(&mut self.planned).into_values() {
             match action {
                 Action::Start(_)
@@ -197,6 +205,7 @@ impl<'a> Simulator<'a> {
         if let Some(order) = order.filter(|_| self.has_faults) {
             self.obey(order);
         }
+        self.processes.values_mut().for_each(|process| process.step(self.sim.elapsed(), TICK));
         self.sim.step()?;
         self.supervise();
         Ok(())
@@ -220,10 +229,7 @@ impl<'a> Simulator<'a> {
                 NodeState::Failed(_) | NodeState::Stopped | NodeState::ShutOut(_)
             ) {
                 let is_shut_out = matches!(machine.state(), NodeState::ShutOut(_));
-                machine.clock.set_down(true);
-                machine.disk.kill();
-                self.sim.crash(machine.name.as_str());
-                machine.set_state(NodeState::Down);
+                self.kill(index);
                 if is_shut_out {
                     // Follow the node's error message, which tells the operator to start the node with an empty
                     // disk.
@@ -340,7 +346,22 @@ impl<'a> Simulator<'a> {
             machine.clock.set_down(false);
             machine.set_state(NodeState::Starting);
             self.sim.bounce(machine.name.as_str());
+            self.start_process(index);
         }
+    }
+
+    /// Does nothing if the machine's host runs the node itself.
+    fn start_process(&mut self, index: usize) {
+        let machine = Arc::clone(&self.machines[index]);
+        if machine.network.kernel.is_some() {
+            self.processes.insert(index, Process::start(self.now(), machine.run()));
+        }
+    }
+
+    fn end_process(&mut self, index: usize) {
+        self.processes.remove(&index);
+        self.sim.crash(self.machines[index].name.as_str());
+        self.machines[index].set_state(NodeState::Down);
     }
 
     /// Kills a node's process. The operating system closes its connections, so the other machines notice
@@ -349,8 +370,7 @@ impl<'a> Simulator<'a> {
         let machine = Arc::clone(&self.machines[index]);
         machine.clock.set_down(true);
         machine.disk.kill();
-        self.sim.crash(machine.name.as_str());
-        machine.set_state(NodeState::Down);
+        self.end_process(index);
     }
 
     /// Cuts power to a machine. Its connections are not closed, so the other machines do not notice
@@ -364,8 +384,7 @@ impl<'a> Simulator<'a> {
             self.links.cut(&self.sim, &machine.name, other);
             self.links.cut(&self.sim, other, &machine.name);
         }
-        self.sim.crash(machine.name.as_str());
-        machine.set_state(NodeState::Down);
+        self.end_process(index);
         for other in &others {
             self.links.restore(&self.sim, &machine.name, other);
             self.links.restore(&self.sim, other, &machine.name);
@@ -440,6 +459,10 @@ impl<'a> Simulator<'a> {
                 self.kill(index);
                 self.damage_batches(index);
                 self.after(lasts_ms, Action::Start(index));
+            }
+            FaultKind::Pause => {
+                let until = self.now() + Duration::from_millis(lasts_ms);
+                self.processes.entry(index).and_modify(|it| it.paused_until = it.paused_until.max(until));
             }
             FaultKind::Blackout => {
                 for index in 0..self.machines.len() {

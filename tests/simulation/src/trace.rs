@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::process::simulated_time;
+
 /// Recorded events.
 #[derive(Default)]
 pub(crate) struct Trace {
@@ -21,7 +23,7 @@ impl Trace {
 
     /// Adds a line with the current simulated time. Must be called from a simulated host.
     pub(crate) fn note(&self, what: impl Display) {
-        self.note_at(turmoil::sim_elapsed().unwrap_or(Duration::ZERO), what);
+        self.note_at(simulated_time().unwrap_or_default(), what);
     }
 
     /// Adds a line with the given simulated time.
