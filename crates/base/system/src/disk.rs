@@ -17,6 +17,7 @@
 //! long.
 
 mod blocking;
+mod cached_file;
 mod disk_mutex;
 pub(crate) mod error;
 mod path;
@@ -36,6 +37,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 pub use blocking::{blocking, blocking_in_place};
+pub use cached_file::CachedFile;
 pub use disk_mutex::DiskMutex;
 pub use error::{
     is_device_failure, is_no_space, is_out_of_descriptors, is_transient, os_error, without_context,
@@ -108,6 +110,11 @@ pub trait DiskFile: Send + Sync + 'static {
     }
     /// Fills `out` with the data at `position`. Fails with `UnexpectedEof` if the file is too short.
     fn read_exact_at(&self, out: &mut [u8], position: u64) -> io::Result<()>;
+    /// Like [`DiskFile::read_exact_at`], for async workers. Returns `false` instead of waiting for the device, after any
+    /// error, and always if the file system cannot tell.
+    fn try_read_exact_at(&self, _out: &mut [u8], _position: u64) -> bool {
+        false
+    }
     /// Writes `parts` back to back, starting at `position`. On failure, any part of the data may have been
     /// written.
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], position: u64) -> io::Result<()>;

@@ -68,6 +68,13 @@ macro_rules! conformance {
             }
 
             #[test]
+            fn a_read_of_the_page_cache_is_whole_or_left_to_the_caller() {
+                let (file, mut out) = (file_with(b"high water"), [0; 5]);
+                assert!(!os::read_page_cache(&file, &mut out, 5) || out == *b"water");
+                assert!(!os::read_page_cache(&file, &mut out, 6));
+            }
+
+            #[test]
             fn the_process_and_its_machine_are_measured() {
                 os::disable_huge_pages().unwrap();
                 assert!((64 << 20..u64::MAX).contains(&os::memory_limit_bytes()));

@@ -98,6 +98,10 @@ pub const MAPPED_SEGMENTS_MAX: usize = 1024;
 /// Number of file descriptors to allow for each open segment. This determines how many segments can be open
 /// before even those with unsynced data are synced and closed.
 pub const OPEN_FILES_PER_SEGMENT: usize = 2;
+/// Maximum number of index files that stay open for lookups. About 20 serve the keys of one large partition.
+pub const CACHED_FILES_MAX: usize = 1024;
+/// Number of file descriptors to allow for each of these files.
+pub const OPEN_FILES_PER_CACHED_FILE: usize = 32;
 /// Number of file descriptors to allow for each connection of a listener. The resulting connection limit
 /// applies separately to each listener for clients and to the gRPC calls between nodes.
 pub const OPEN_FILES_PER_CONNECTION: usize = 5;

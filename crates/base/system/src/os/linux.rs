@@ -6,7 +6,7 @@ mod mount_id;
 mod process_usage;
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, IoSliceMut};
 use std::ops::Range;
 use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::os::unix::fs::MetadataExt as _;
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use memmap2::{Advice, MmapRaw};
 use rustix::fs::FallocateFlags;
-use rustix::io::Errno;
+use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use rustix::process::{PidfdFlags, pidfd_open, pidfd_send_signal};
 use tokio::io::Interest;
 use tokio::net::unix::pipe::Sender;
@@ -87,6 +87,12 @@ pub fn populate(memory: &MmapRaw, range: Range<usize>) -> io::Result<()> {
         Err(error) if error.raw_os_error() == Some(Errno::FAULT.raw_os_error()) => Err(Errno::IO.into()),
         result => result,
     }
+}
+
+/// Fills `out` if the page cache has all of these bytes. Returns whether it has done so.
+pub fn read_page_cache(file: &File, out: &mut [u8], position: u64) -> bool {
+    let length = out.len();
+    preadv2(file, &mut [IoSliceMut::new(out)], position, ReadWriteFlags::NOWAIT) == Ok(length)
 }
 
 /// Turns off transparent huge pages for this process and its children.

@@ -93,6 +93,11 @@ pub fn populate(memory: &MmapRaw, range: Range<usize>) -> io::Result<()> {
     Ok(())
 }
 
+/// Reads nothing, because any read might wait for the device.
+pub fn read_page_cache(_file: &File, _out: &mut [u8], _position: u64) -> bool {
+    false
+}
+
 /// Does nothing. macOS uses no huge pages unasked.
 pub fn disable_huge_pages() -> io::Result<()> {
     Ok(())

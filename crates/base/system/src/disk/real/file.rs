@@ -48,6 +48,10 @@ impl DiskFile for RealFile {
         self.open.file.read_exact_at(out, position).map_err(|error| self.failed("read", error))
     }
 
+    fn try_read_exact_at(&self, out: &mut [u8], position: u64) -> bool {
+        os::read_page_cache(&self.open.file, out, position)
+    }
+
     fn write_all_at(&self, mut parts: &mut [IoSlice<'_>], mut position: u64) -> io::Result<()> {
         assert_may_block("write");
         // Skip leading empty parts. A write of only empty parts returns 0, which would look like a failed

@@ -83,6 +83,10 @@ impl DiskFile for SimFile {
         Ok(())
     }
 
+    fn try_read_exact_at(&self, out: &mut [u8], position: u64) -> bool {
+        self.read_exact_at(out, position).is_ok()
+    }
+
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
         let write_hook = self.0.read("write")?.write_hook.take();
         if let Some(run) = write_hook {
