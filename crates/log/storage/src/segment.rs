@@ -38,6 +38,7 @@ mod log_slices;
 mod manifest;
 mod map_budget;
 mod open;
+mod point_read;
 mod read;
 mod repair;
 mod roll;

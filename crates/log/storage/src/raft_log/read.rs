@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use highwater_records::BatchHeader;
 use highwater_types::{Offset, RaftIndex};
 
 use super::tail::TailEntry;
@@ -53,7 +54,8 @@ impl RaftLog {
         bytes_max: usize,
     ) -> Result<LogSlices, SegmentError> {
         let Some(segments) = &self.segments else { return Ok(LogSlices::empty(from)) };
-        if let Some(read) = segments.try_read(from, below, bytes_max) {
+        let only_batch = if bytes_max <= BatchHeader::LEN { segments.try_read_one(from, below) } else { None };
+        if let Some(read) = only_batch.or_else(|| segments.try_read(from, below, bytes_max)) {
             return Ok(read);
         }
         let segments = Arc::clone(segments);

@@ -14,6 +14,8 @@ use crate::disk::{DiskFile, Mapping};
 
 /// Size of the read window, in bytes. The window grows if a request is larger.
 const WINDOW_BYTES: usize = 128 << 10;
+/// The window for a single batch. With the default interval of the index, it reaches the batch's header.
+const SMALL_WINDOW_BYTES: usize = 5 << 10;
 
 /// Random access to the first `size` bytes of a segment's file.
 pub(crate) trait ByteSource {
@@ -50,7 +52,7 @@ impl MappedSource {
 impl ByteSource for MappedSource {
     fn bytes(&mut self, at: u64, length: usize) -> io::Result<&[u8]> {
         if !covers(self.window_at, self.window.len(), at, length) {
-            let end = window_end(at, length, self.size)?;
+            let end = window_end(at, length, WINDOW_BYTES, self.size)?;
             if self.wait == Wait::ForDisk {
                 // A bad sector is then an error. Touching its page would raise SIGBUS (R7).
                 self.mapping.populate(at..end)?;
@@ -66,6 +68,7 @@ impl ByteSource for MappedSource {
 pub(crate) struct FileSource {
     file: Arc<dyn DiskFile>,
     size: u64,
+    wait: Wait,
     window: Vec<u8>,
     window_at: u64,
 }
@@ -73,16 +76,23 @@ pub(crate) struct FileSource {
 impl FileSource {
     /// Creates a source for the first `size` bytes of a file.
     pub(crate) fn new(file: Arc<dyn DiskFile>, size: u64) -> Self {
-        Self { file, size, window: Vec::new(), window_at: 0 }
+        Self { file, size, wait: Wait::ForDisk, window: Vec::new(), window_at: 0 }
     }
-}
 
-impl FileSource {
+    /// Creates a source that fails instead of waiting for the disk.
+    pub(crate) fn of_page_cache(file: Arc<dyn DiskFile>, size: u64) -> Self {
+        Self { wait: Wait::Never, ..Self::new(file, size) }
+    }
+
     fn fill(&mut self, at: u64, bytes: usize) -> io::Result<()> {
         self.window.clear();
         self.window.resize(bytes, 0);
         self.window_at = at;
-        let read = self.file.read_exact_at(&mut self.window, at);
+        let read = match self.wait {
+            Wait::ForDisk => self.file.read_exact_at(&mut self.window, at),
+            Wait::Never if self.file.try_read_exact_at(&mut self.window, at) => Ok(()),
+            Wait::Never => Err(io::ErrorKind::WouldBlock.into()),
+        };
         if read.is_err() {
             self.window.clear();
         }
@@ -93,7 +103,8 @@ impl FileSource {
 impl ByteSource for FileSource {
     fn bytes(&mut self, at: u64, length: usize) -> io::Result<&[u8]> {
         if !covers(self.window_at, self.window.len(), at, length) {
-            let end = window_end(at, length, self.size)?;
+            let window_bytes = if self.wait == Wait::Never { SMALL_WINDOW_BYTES } else { WINDOW_BYTES };
+            let end = window_end(at, length, window_bytes, self.size)?;
             // This conversion cannot fail: `end - at` is at most the window size or `length`, whichever is
             // larger, and callers limit `length`.
             let bytes = usize::try_from(end - at).map_err(|_| io::ErrorKind::InvalidInput)?;
@@ -128,12 +139,12 @@ fn covers(window_at: u64, window: usize, at: u64, length: usize) -> bool {
     window_at <= at && at + length as u64 <= window_at + window as u64
 }
 
-fn window_end(at: u64, length: usize, size: u64) -> io::Result<u64> {
+fn window_end(at: u64, length: usize, window_bytes: usize, size: u64) -> io::Result<u64> {
     let needed = at.saturating_add(length as u64);
     if needed > size {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    Ok(needed.max(size.min(at.saturating_add(WINDOW_BYTES as u64))))
+    Ok(needed.max(size.min(at.saturating_add(window_bytes as u64))))
 }
 
 fn within(window: &[u8], window_at: u64, at: u64, length: usize) -> &[u8] {

@@ -89,6 +89,14 @@ impl IndexChain {
         (offset, time)
     }
 
+    /// Returns whether the last of these entries of a `.index` file is valid, if they are the next ones.
+    pub(crate) fn continues_with(&self, entries: &[[u8; OFFSET_ENTRY_BYTES]]) -> bool {
+        // One long checksum is much faster than many short ones.
+        let fields: Vec<[u8; 12]> = entries.iter().map(|entry| std::array::from_fn(|at| entry[at])).collect();
+        let computed = crc32c::crc32c_append(self.offset_crc, fields.as_flattened());
+        entries.last().is_some_and(|last| u32_at(last, 12) == computed)
+    }
+
     /// Decodes the next entry from both files and advances the chain. If one of the files has an invalid entry,
     /// returns that file's extension and leaves the chain unchanged.
     pub(crate) fn decode(
@@ -113,6 +121,12 @@ impl IndexChain {
         *self = next;
         Ok(entry)
     }
+}
+
+/// Decodes an entry of a `.index` file without verifying it.
+pub(crate) fn location_in(entry: &[u8; OFFSET_ENTRY_BYTES], base: Offset) -> BatchLocation {
+    let (offset, position) = (base.plus(u32_at(entry, 0).into()), u32_at(entry, 4).into());
+    BatchLocation { offset, position, ordinal: u32_at(entry, 8) }
 }
 
 fn u32_at(bytes: &[u8; 16], at: usize) -> u32 {

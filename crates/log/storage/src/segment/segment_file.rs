@@ -19,7 +19,7 @@ use super::damaged_segments::DamageMark;
 use super::error::SegmentError;
 use super::map_budget::{Evictable, MapBudget};
 use super::sparse_index::SparseIndex;
-use crate::disk::{Disk, DiskFile, DiskMutex, Mapping};
+use crate::disk::{CachedFile, Disk, DiskFile, DiskMutex, Mapping};
 
 /// File extensions of a segment's three files.
 pub(crate) const LOG: &str = "log";
@@ -98,6 +98,8 @@ struct Resident {
     mapping: Option<Arc<dyn Mapping>>,
     /// Mappings of this file that readers' slices might still reference.
     made: Vec<Weak<dyn Mapping>>,
+    /// The `.index` file, once a lookup has needed one of its blocks.
+    index_file: Option<CachedFile>,
 }
 
 impl Segment {
@@ -182,6 +184,12 @@ impl Segment {
         drop(resident);
         self.admit();
         Ok(file)
+    }
+
+    /// Like [`Segment::file`], but returns `None` instead of waiting for the disk or for a lock.
+    pub(crate) fn file_if_open(&self) -> Option<Arc<dyn DiskFile>> {
+        self.touch();
+        self.resident.try_lock()?.file.clone()
     }
 
     /// Opens the log file a second time, without counting it toward the limit on open segments.
@@ -297,7 +305,7 @@ impl Segment {
             *index = None;
         }
         if let Some(mut resident) = self.resident.try_lock() {
-            (resident.file, resident.mapping) = (None, None);
+            (resident.file, resident.mapping, resident.index_file) = (None, None, None);
         }
     }
 
@@ -357,8 +365,7 @@ impl Evictable for Segment {
         let clean = self.log_is_synced() && index.as_ref().is_none_or(SparseIndex::is_persisted);
         if clean {
             *index = None;
-            resident.file = None;
-            resident.mapping = None;
+            (resident.file, resident.mapping, resident.index_file) = (None, None, None);
         }
         clean
     }

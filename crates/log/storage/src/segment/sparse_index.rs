@@ -13,7 +13,7 @@ use highwater_types::{Offset, TimestampMs};
 
 use super::batch_scanner::BatchLocation;
 use super::extent::Extent;
-use super::index_entry::{IndexChain, IndexEntry, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES};
+use super::index_entry::{IndexChain, IndexEntry, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, location_in};
 use super::run_table::Run;
 
 /// A block is one page of each index file.
@@ -33,6 +33,10 @@ pub(crate) enum Seek {
 }
 
 impl Seek {
+    fn last_skipped_to(self, entries: &[IndexEntry], base: Offset) -> Option<IndexEntry> {
+        entries[..entries.partition_point(|entry| self.skips_to(entry, base))].last().copied()
+    }
+
     /// Returns whether the batches before the entry can be skipped.
     fn skips_to(self, entry: &IndexEntry, base: Offset) -> bool {
         let at = entry.floor(base);
@@ -44,12 +48,31 @@ impl Seek {
     }
 }
 
+/// What the entries in memory say about a lookup.
+pub(crate) enum Found {
+    /// A scan starts here.
+    Batch(BatchLocation),
+    InBlock(Block),
+}
+
 /// What stays in memory of a block.
 #[derive(Debug, Clone, Copy)]
-struct Block {
+pub(crate) struct Block {
+    pub(crate) number: usize,
     first: IndexEntry,
     /// Running checksums of the entries before the block.
     chain: IndexChain,
+}
+
+impl Block {
+    /// Looks up an offset in the block's part of the `.index` file, without decoding the other entries. Returns `None` if
+    /// that part is corrupt.
+    pub(crate) fn floor(&self, base: Offset, offset: Offset, bytes: &[u8]) -> Option<BatchLocation> {
+        let entries = bytes.as_chunks().0;
+        let count = entries.partition_point(|entry| location_in(entry, base).offset <= offset);
+        let last = entries[..count].last().filter(|_| self.chain.continues_with(&entries[..count]))?;
+        Some(location_in(last, base)).filter(|at| at.offset <= offset)
+    }
 }
 
 /// Index entries of a segment and how many of them have been written to the index files.
@@ -172,22 +195,28 @@ impl SparseIndex {
         read_block: impl FnOnce(usize) -> Option<[Vec<u8>; 2]>,
     ) -> BatchLocation {
         let base = self.base;
-        let search = |entries: &[IndexEntry]| {
-            entries[..entries.partition_point(|entry| seek.skips_to(entry, base))].last().copied()
+        let Block { number, first, mut chain } = match self.find(seek) {
+            Found::Batch(at) => return at,
+            Found::InBlock(block) => block,
         };
-        if let Some(entry) = search(&self.entries) {
-            return entry.floor(base);
-        }
-        let after = self.blocks.partition_point(|block| seek.skips_to(&block.first, base));
-        let Some(number) = after.checked_sub(1) else { return BatchLocation::start(base) };
-        let Block { first, mut chain } = self.blocks[number];
         if self.loaded_block.first() != Some(&first) {
             let Some([offsets, times]) = read_block(number) else { return first.floor(base) };
             let encoded = offsets.as_chunks().0.iter().zip(times.as_chunks().0);
             self.loaded_block.clear();
             self.loaded_block.extend(encoded.map_while(|(offset, time)| chain.decode(offset, time).ok()));
         }
-        search(&self.loaded_block).unwrap_or(first).floor(base)
+        seek.last_skipped_to(&self.loaded_block, base).unwrap_or(first).floor(base)
+    }
+
+    /// Does the part of a lookup that needs no file.
+    pub(crate) fn find(&self, seek: Seek) -> Found {
+        if let Some(entry) = seek.last_skipped_to(&self.entries, self.base) {
+            return Found::Batch(entry.floor(self.base));
+        }
+        let after = self.blocks.partition_point(|block| seek.skips_to(&block.first, self.base));
+        self.blocks[..after]
+            .last()
+            .map_or(Found::Batch(BatchLocation::start(self.base)), |it| Found::InBlock(*it))
     }
 
     /// Returns whether the files contain exactly the entries of this index.
@@ -234,7 +263,7 @@ impl SparseIndex {
         }
         let (old, recent) = self.entries.split_at(count * BLOCK_ENTRIES);
         for block in old.chunks(BLOCK_ENTRIES) {
-            self.blocks.push(Block { first: block[0], chain: self.blocks_chain });
+            self.blocks.push(Block { number: self.blocks.len(), first: block[0], chain: self.blocks_chain });
             for entry in block {
                 self.blocks_chain.encode(entry);
             }

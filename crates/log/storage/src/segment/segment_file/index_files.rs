@@ -8,10 +8,10 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use highwater_types::TimestampMs;
+use highwater_types::{Offset, TimestampMs};
 
 use super::{INDEX, LOG, Segment, TIME_INDEX};
-use crate::disk::is_no_space;
+use crate::disk::{DiskFile, is_no_space};
 use crate::segment::batch_scanner::{BatchLocation, BatchScanner};
 use crate::segment::byte_source::FileSource;
 use crate::segment::disk_space::{FreeSpace, no_space};
@@ -19,7 +19,7 @@ use crate::segment::error::SegmentError;
 use crate::segment::extent::Extent;
 use crate::segment::index_entry::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES};
 use crate::segment::run_table::Run;
-use crate::segment::sparse_index::{BLOCK_ENTRIES, Seek, SparseIndex};
+use crate::segment::sparse_index::{BLOCK_ENTRIES, Found, Seek, SparseIndex};
 
 impl Segment {
     /// Runs `look` on the index, loading or rebuilding it first if necessary.
@@ -63,15 +63,29 @@ impl Segment {
         Some(self.index.try_lock()?.as_mut()?.floor(seek, |_| None))
     }
 
+    /// Like [`Segment::floor`], but returns `None` instead of waiting for the disk or for a lock.
+    pub(crate) fn try_floor(&self, offset: Offset) -> Option<BatchLocation> {
+        let block = match self.index.try_lock()?.as_ref()?.find(Seek::Offset(offset)) {
+            Found::Batch(at) => return Some(at),
+            Found::InBlock(block) => block,
+        };
+        let (file, mut bytes) =
+            (self.resident.try_lock()?.index_file.clone()?, [0; BLOCK_ENTRIES * OFFSET_ENTRY_BYTES]);
+        let position = (block.number * bytes.len()) as u64;
+        file.try_read_exact_at(&mut bytes, position).then(|| block.floor(self.base, offset, &bytes))?
+    }
+
     /// Reads a block from both index files. Lookups also work without it, so an error is not worth reporting.
     fn read_index_block(&self, number: usize) -> Option<[Vec<u8>; 2]> {
-        let read = |extension, entry_bytes: usize| {
+        let read = |file: io::Result<Arc<dyn DiskFile>>, entry_bytes: usize| {
             let mut bytes = vec![0; BLOCK_ENTRIES * entry_bytes];
             let position = (number * bytes.len()) as u64;
-            self.disk.open(&self.path(extension)).ok()?.read_exact_at(&mut bytes, position).ok()?;
+            file.ok()?.read_exact_at(&mut bytes, position).ok()?;
             Some(bytes)
         };
-        Some([read(INDEX, OFFSET_ENTRY_BYTES)?, read(TIME_INDEX, TIME_ENTRY_BYTES)?])
+        let index_file = self.resident.lock().index_file.get_or_insert_default().clone();
+        let offsets = read(index_file.open(&*self.disk, &self.path(INDEX)), OFFSET_ENTRY_BYTES)?;
+        Some([offsets, read(self.disk.open(&self.path(TIME_INDEX)), TIME_ENTRY_BYTES)?])
     }
 
     /// Returns the number of index entries. At least this many are durable after the next sync.
