@@ -5,6 +5,7 @@
 //! checksums match, so a file that is missing, torn or damaged causes an error, never a wrong answer. This crate does
 //! not decide which runs exist, or whether they still describe the log.
 
+mod lookup;
 mod run_file;
 mod run_writer;
 
@@ -21,7 +22,8 @@ use highwater_storage::{RaftLog, layout};
 use highwater_types::{Offset, Term};
 use siphasher::sip::SipHasher13;
 
-use self::run_file::RunFile;
+pub use self::lookup::{Candidates, Direction, Lookup};
+use self::run_file::{ReadAt, RunFile};
 use self::run_writer::RunWriter;
 
 /// A run stores offsets in 32 bits.
@@ -38,15 +40,6 @@ pub struct KeyEntry {
     pub hash: KeyHash,
     /// In its partition.
     pub offset: Offset,
-}
-
-/// The end of a range at which a search begins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Direction {
-    /// At the oldest record.
-    Forward,
-    /// At the newest record.
-    Backward,
 }
 
 /// The log that a run describes.
@@ -157,27 +150,22 @@ impl KeyRun {
             .try_for_each(|path| log.history().unless_removed(|| log.disk().remove_file(&path)))
     }
 
-    /// Returns the sorted offsets within `offsets` that may have one of these keys. Each key has at most `limit`,
-    /// counted from where the search begins.
+    /// Returns the offsets that may have a wanted key, sorted. Each key has at most the lookup's limit.
     ///
     /// # Errors
     /// Returns an error if the file is missing or damaged.
-    pub fn find(
-        &self,
-        log: &RaftLog,
-        hashes: &[KeyHash],
-        offsets: Range<Offset>,
-        direction: Direction,
-        limit: usize,
-    ) -> io::Result<Vec<Offset>> {
-        let (file, mut found) = (log.disk().open(&self.file.path)?, Vec::new());
-        for &hash in hashes {
-            let [from, below] =
-                [offsets.start.max(self.start), offsets.end].map(|offset| KeyEntry { hash, offset });
-            found.extend(self.file.find(&*file, from..below, direction, limit)?);
-        }
-        found.sort_unstable();
-        Ok(found)
+    pub fn find(&self, log: &RaftLog, lookup: &Lookup) -> io::Result<Vec<Offset>> {
+        let file = self.file.cached.open(log.disk(), &self.file.path)?;
+        self.find_with(&|out, position| file.read_exact_at(out, position), lookup)
+    }
+
+    /// Like [`KeyRun::find`], for async workers. Returns `None` instead of waiting for the disk, and after any error.
+    pub fn try_find(&self, lookup: &Lookup) -> Option<Vec<Offset>> {
+        let read = |out: &mut [u8], position| match self.file.cached.try_read_exact_at(out, position) {
+            true => Ok(()),
+            false => Err(io::ErrorKind::WouldBlock.into()),
+        };
+        self.find_with(&read, lookup).ok()
     }
 
     /// Returns the offsets for which this run answers.
@@ -203,6 +191,18 @@ impl KeyRun {
     /// Leaves out the offsets below `start`. Returns `None` if no other is left.
     pub fn starting_at(self, start: Offset) -> Option<Self> {
         (start < self.offsets().end).then(|| Self { start: self.start.max(start), ..self })
+    }
+
+    fn find_with(&self, read: &ReadAt<'_>, lookup: &Lookup) -> io::Result<Vec<Offset>> {
+        let Lookup { hashes, offsets, direction, limit } = lookup;
+        let mut found = Vec::new();
+        for &hash in hashes.iter() {
+            let [from, below] =
+                [offsets.start.max(self.start), offsets.end].map(|offset| KeyEntry { hash, offset });
+            found.extend(self.file.find(read, from..below, *direction, *limit)?);
+        }
+        found.sort_unstable();
+        Ok(found)
     }
 
     fn of(file: RunFile) -> Self {

@@ -20,7 +20,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use bytes::{Buf as _, BufMut as _};
-use highwater_storage::disk::{Disk, DiskFile};
+use highwater_storage::disk::{CachedFile, Disk};
 use highwater_storage::history::Cleanliness;
 use highwater_types::{Offset, Term};
 
@@ -34,9 +34,13 @@ const FENCE_BYTES: usize = ENTRY_BYTES + 4;
 const FOOTER_BYTES: usize = 56;
 const _: () = assert!(PAGE_BYTES <= 4096);
 
-/// What is kept in memory of a run. The file is opened for each search, because a node has thousands.
+/// Fills a buffer with the file's bytes at a position.
+pub(super) type ReadAt<'a> = dyn Fn(&mut [u8], u64) -> io::Result<()> + 'a;
+
+/// What is kept in memory of a run.
 pub(super) struct RunFile {
     pub(super) path: PathBuf,
+    pub(super) cached: CachedFile,
     pub(super) source: RunSource,
     pub(super) entry_count: u64,
     pub(super) fences: Vec<Fence>,
@@ -75,7 +79,8 @@ impl RunFile {
             .chunks_exact(FENCE_BYTES)
             .map(|mut fence| Fence { first: take_entry(&mut fence, offsets.start), checksum: fence.get_u32() });
         let fences = fences.collect();
-        let opened = Self { path, source: RunSource { offsets, term, cleanliness }, entry_count, fences };
+        let source = RunSource { offsets, term, cleanliness };
+        let opened = Self { path, cached: CachedFile::default(), source, entry_count, fences };
         // This compares the version and the checksum.
         if opened.trailer().ends_with(&footer) { Ok(opened) } else { Err(damaged()) }
     }
@@ -103,7 +108,7 @@ impl RunFile {
     /// Returns the offsets of at most `limit` entries within `wanted`, in the order of the search.
     pub(super) fn find(
         &self,
-        file: &dyn DiskFile,
+        read: &ReadAt<'_>,
         wanted: Range<KeyEntry>,
         direction: Direction,
         limit: usize,
@@ -114,8 +119,10 @@ impl RunFile {
         while found.len() < limit {
             let next = if direction == Direction::Forward { pages.next() } else { pages.next_back() };
             let Some(page) = next else { break };
-            let entries = self.read_page(file, page, &mut buffer)?;
-            let offsets = entries.filter(|entry| wanted.contains(entry)).map(|entry| entry.offset);
+            let entries = self.read_page(read, page, &mut buffer)?;
+            let [from, below] =
+                [wanted.start, wanted.end].map(|bound| entries.partition_point(|it| self.decode(it) < bound));
+            let offsets = entries[from..below.max(from)].iter().map(|entry| self.decode(entry).offset);
             match direction {
                 Direction::Forward => found.extend(offsets),
                 Direction::Backward => found.extend(offsets.rev()),
@@ -128,26 +135,30 @@ impl RunFile {
     /// Returns all entries in order.
     pub(super) fn entries(&self, disk: &dyn Disk) -> io::Result<impl Iterator<Item = io::Result<KeyEntry>>> {
         let (file, mut buffer) = (disk.open(&self.path)?, [0; PAGE_BYTES]);
-        Ok((0..self.fences.len()).flat_map(move |page| match self.read_page(&*file, page, &mut buffer) {
-            Ok(entries) => entries.map(Ok).collect(),
+        let read = move |out: &mut [u8], position| file.read_exact_at(out, position);
+        Ok((0..self.fences.len()).flat_map(move |page| match self.read_page(&read, page, &mut buffer) {
+            Ok(entries) => entries.iter().map(|entry| Ok(self.decode(entry))).collect(),
             Err(error) => vec![Err(error)],
         }))
     }
 
     fn read_page<'a>(
         &self,
-        file: &dyn DiskFile,
+        read: &ReadAt<'_>,
         page: usize,
         buffer: &'a mut [u8; PAGE_BYTES],
-    ) -> io::Result<impl DoubleEndedIterator<Item = KeyEntry> + use<'a>> {
+    ) -> io::Result<&'a [[u8; ENTRY_BYTES]]> {
         let entries = (self.entry_count - (page * PAGE_ENTRIES) as u64).min(PAGE_ENTRIES as u64);
         let bytes = &mut buffer[..entries as usize * ENTRY_BYTES];
-        file.read_exact_at(bytes, (page * PAGE_BYTES) as u64)?;
+        read(bytes, (page * PAGE_BYTES) as u64)?;
         if crc32c::crc32c(bytes) != self.fences[page].checksum {
             return Err(damaged());
         }
-        let first = self.source.offsets.start;
-        Ok(bytes.chunks_exact(ENTRY_BYTES).map(move |mut entry| take_entry(&mut entry, first)))
+        Ok(bytes.as_chunks().0)
+    }
+
+    fn decode(&self, entry: &[u8; ENTRY_BYTES]) -> KeyEntry {
+        take_entry(&mut &entry[..], self.source.offsets.start)
     }
 }
 
@@ -183,7 +194,10 @@ mod tests {
         let mut intact = Vec::new();
         put_entry(&mut intact, entry, Offset(5));
         let fences = vec![Fence { first: entry, checksum: crc32c::crc32c(&intact) }];
-        intact.extend(RunFile { path: "run".into(), source, entry_count: 1, fences }.trailer());
+        intact.extend(
+            RunFile { path: "run".into(), cached: CachedFile::default(), source, entry_count: 1, fences }
+                .trailer(),
+        );
         let read = |bytes: &[u8]| {
             let disk = SimDisk::new(1);
             disk.create("run".as_ref())?.write_all_at(&mut [IoSlice::new(bytes)], 0)?;

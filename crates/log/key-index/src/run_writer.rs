@@ -4,7 +4,7 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use highwater_storage::RaftLog;
-use highwater_storage::disk::DiskFile;
+use highwater_storage::disk::{CachedFile, DiskFile};
 use highwater_types::limits::DISK_RESERVE_BYTES;
 
 use super::run_file::{ENTRY_BYTES, Fence, PAGE_BYTES, PAGE_ENTRIES, RunFile, put_entry};
@@ -38,7 +38,7 @@ impl RunWriter {
             created => created,
         })?;
         let fences = Vec::with_capacity(entries_max.div_ceil(PAGE_ENTRIES as u64) as usize);
-        let run = RunFile { path, source, entry_count: 0, fences };
+        let run = RunFile { path, cached: CachedFile::default(), source, entry_count: 0, fences };
         Ok(Self { run, file, unwritten: Vec::new(), written_bytes: 0, last: None })
     }
 

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_key_index::{Direction, KeyEntry, KeyHash, KeyRun};
+use highwater_key_index::{Candidates, Direction, KeyEntry, KeyHash, KeyRun, Lookup};
 use highwater_records::{Batch, Compression, RecordsError, split_compacted_batches};
 use highwater_types::{Offset, Term};
 
@@ -14,6 +14,8 @@ use crate::{Partition, PartitionError};
 const READ_BYTES: usize = 1 << 20;
 /// Plain batches of this size are decoded in less time than the switch to another thread takes.
 const DECODED_IN_PLACE_BYTES_MAX: usize = 64 << 10;
+/// An async worker searches this many cached pages of runs itself, in about a tenth of a millisecond.
+const PAGES_IN_PLACE_MAX: usize = 64;
 /// They take 1 MiB. So many are without a run only while the indexer is behind.
 const RECENT_KEYS_MAX: usize = 1 << 16;
 /// A log can only be read forward. A backward search without an index reads this many offsets for each candidate
@@ -30,29 +32,6 @@ pub(super) struct RecentKeys {
     entries: Vec<KeyEntry>,
 }
 
-/// A question to the index.
-pub(super) struct Wanted {
-    /// Sorted.
-    pub(super) hashes: Arc<[KeyHash]>,
-    /// Not empty, and below the high watermark.
-    pub(super) offsets: Range<Offset>,
-    pub(super) direction: Direction,
-    /// The number of candidates that would be enough. At least 1.
-    pub(super) limit: usize,
-    /// In which this node leads.
-    pub(super) term: Term,
-}
-
-/// No other offset in `covered` has a wanted key.
-pub(super) struct Candidates {
-    /// Sorted.
-    pub(super) offsets: Vec<Offset>,
-    /// The part of the wanted offsets at which the search begins. It can be empty: then ask again.
-    pub(super) covered: Range<Offset>,
-    /// Without the recent keys, which all searches share.
-    pub(super) examined_bytes: usize,
-}
-
 /// The keys in the first part of a range.
 pub(super) struct KeysRead {
     pub(super) entries: Vec<KeyEntry>,
@@ -61,14 +40,19 @@ pub(super) struct KeysRead {
 }
 
 impl Partition {
-    pub(super) async fn key_candidates(&self, wanted: &Wanted) -> Result<Candidates, PartitionError> {
+    /// The wanted offsets must be below the high watermark, and this node must lead in `term`.
+    pub(super) async fn key_candidates(
+        &self,
+        wanted: &Lookup,
+        term: Term,
+    ) -> Result<Candidates, PartitionError> {
         let (runs, log) = (self.key_runs(true).await?, self.readable());
         let near = wanted.nearest();
         let gap = gaps(&runs, log.start.min(wanted.offsets.start)..log.end).find(|gap| gap.contains(&near));
         let Some(gap) = gap else { return self.search_runs(runs, wanted).await };
         if gap.end == log.end {
             let mut recent = self.keyed()?.index.recent.lock().await;
-            recent.keep_from(gap.start, wanted.term);
+            recent.keep_from(gap.start, term);
             // A search that starts far behind their end would wait for keys that it does not need.
             let is_near = recent.offsets.end.plus(RECENT_KEYS_MAX as i64) > near;
             if recent.offsets.end < wanted.offsets.end && recent.entries.len() < RECENT_KEYS_MAX && is_near {
@@ -95,37 +79,25 @@ impl Partition {
         Ok(wanted.among(&found, scanned, examined_bytes))
     }
 
-    /// Searches the adjacent runs at the beginning of the search, with one switch to a thread for reads.
-    async fn search_runs(&self, mut runs: Vec<KeyRun>, wanted: &Wanted) -> Result<Candidates, PartitionError> {
-        let Wanted { offsets, direction, limit, .. } = wanted;
+    /// Searches the adjacent runs at the beginning of the search, with at most one switch to a thread for reads.
+    async fn search_runs(&self, mut runs: Vec<KeyRun>, wanted: &Lookup) -> Result<Candidates, PartitionError> {
+        let Lookup { hashes, offsets, direction, .. } = wanted;
         runs.retain(|run| run.offsets().start < offsets.end && run.offsets().end > offsets.start);
         if *direction == Direction::Backward {
             runs.reverse();
         }
-        let (log, near) = (Arc::clone(self.log()), wanted.nearest());
-        let (hashes, offsets, direction, limit) =
-            (Arc::clone(&wanted.hashes), offsets.clone(), *direction, *limit);
-        let search = move || {
-            let edge = if direction == Direction::Forward { near } else { near.next() };
-            let (mut found, mut covered) = (Vec::new(), edge..edge);
-            for run in runs {
-                let Range { start, end } = run.offsets();
-                if found.len() >= limit || start > covered.end || end < covered.start {
-                    break;
-                }
-                let in_run = run.find(&log, &hashes, offsets.clone(), direction, limit);
-                found.extend(in_run.map_err(|error| (run, error))?);
-                covered = covered.start.min(start)..covered.end.max(end);
-            }
-            Ok((found, covered))
-        };
-        match self.log().reading(search).await {
-            Ok((found, covered)) => Ok(wanted.answer(found, covered, 0)),
-            Err((run, error)) => {
-                self.drop_key_run(&run, error)?;
-                Ok(Candidates { offsets: Vec::new(), covered: wanted.nothing(), examined_bytes: 0 })
-            }
+        if hashes.len() * runs.len() <= PAGES_IN_PLACE_MAX
+            && let Ok(found) = wanted.in_runs(&runs, |run| run.try_find(wanted).ok_or(()))
+        {
+            return Ok(found);
         }
+        let (log, asked) = (Arc::clone(self.log()), wanted.clone());
+        let search =
+            move || asked.in_runs(&runs, |run| run.find(&log, &asked).map_err(|error| (run.clone(), error)));
+        self.log().reading(search).await.or_else(|(run, error)| {
+            self.drop_key_run(&run, error)?;
+            Ok(wanted.unanswered())
+        })
     }
 
     /// Reads the keys of the first of these offsets, whatever has become of their transactions.
@@ -190,47 +162,5 @@ impl RecentKeys {
             self.entries.drain(..self.entries.partition_point(|entry| entry.offset < start));
             self.offsets.start = start;
         }
-    }
-}
-
-impl Wanted {
-    /// Returns the offset at which the search begins.
-    fn nearest(&self) -> Offset {
-        if self.direction == Direction::Forward { self.offsets.start } else { self.offsets.end.plus(-1) }
-    }
-
-    fn nothing(&self) -> Range<Offset> {
-        let edge = if self.direction == Direction::Forward { self.offsets.start } else { self.offsets.end };
-        edge..edge
-    }
-
-    fn has(&self, hash: KeyHash) -> bool {
-        match &*self.hashes {
-            [only] => *only == hash,
-            hashes => hashes.binary_search(&hash).is_ok(),
-        }
-    }
-
-    /// `entries` are in the order of their offsets, and contain the wanted keys in `covered`.
-    fn among(&self, entries: &[KeyEntry], covered: Range<Offset>, examined_bytes: usize) -> Candidates {
-        let later = &entries[entries.partition_point(|entry| entry.offset < self.offsets.start)..];
-        let found = later.iter().filter(|entry| entry.offset < self.offsets.end && self.has(entry.hash));
-        self.answer(found.map(|entry| entry.offset).collect(), covered, examined_bytes)
-    }
-
-    /// `offsets` must have each key's first `limit` offsets in `covered`. Only the first `limit` of all are then complete.
-    fn answer(&self, mut offsets: Vec<Offset>, covered: Range<Offset>, examined_bytes: usize) -> Candidates {
-        let mut covered = covered.start.max(self.offsets.start)..covered.end.min(self.offsets.end);
-        offsets.sort_unstable();
-        if let Some(surplus) = offsets.len().checked_sub(self.limit) {
-            if self.direction == Direction::Forward {
-                offsets.truncate(self.limit);
-                covered.end = offsets[self.limit - 1].next();
-            } else {
-                offsets.drain(..surplus);
-                covered.start = offsets[0];
-            }
-        }
-        Candidates { offsets, covered, examined_bytes }
     }
 }

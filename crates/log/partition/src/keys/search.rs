@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_key_index::{Direction, KeyHash};
+use highwater_key_index::{Direction, KeyHash, Lookup};
 use highwater_records::{Batch, Header, Record};
 use highwater_types::{Offset, Term};
 use tokio::time::Instant;
 
-use super::candidates::Wanted;
 use crate::{Isolation, Partition, PartitionError, ReadFrom};
 
 /// Candidates that are this close are read together, because a busy key can have a record in each batch.
@@ -154,8 +153,8 @@ impl<'a> Search<'a> {
         direction: Direction,
         limit: usize,
     ) -> Result<(Vec<Offset>, Range<Offset>), PartitionError> {
-        let wanted = Wanted { hashes: Arc::clone(&self.hashes), offsets, direction, limit, term: self.term };
-        let found = self.partition.key_candidates(&wanted).await?;
+        let wanted = Lookup { hashes: Arc::clone(&self.hashes), offsets, direction, limit };
+        let found = self.partition.key_candidates(&wanted, self.term).await?;
         self.examined_bytes += found.examined_bytes;
         Ok((found.offsets, found.covered))
     }
