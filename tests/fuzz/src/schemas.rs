@@ -2,10 +2,11 @@
 
 use std::sync::LazyLock;
 
-use highwater_schemas::{Format, Frame, Schema, SchemaId};
+use highwater_schemas::{Format, Frame, Meaning, Reading, Schema, SchemaId};
 
 const AVRO: &str = r#"{"type":"record","name":"a.R","aliases":["Q"],"fields":[
-{"name":"id","type":"long"},{"name":"next","type":["null","R"],"default":null},
+{"name":"id","type":"long"},/* a comment */{"name":"day","type":{"type":"int","logicalType":"date"},"default":0},
+{"name":"next","type":["null","R"],"default":null},
 {"name":"price","type":{"type":"bytes","logicalType":"decimal","precision":20,"scale":2},"default":"\u0001"},
 {"name":"tags","type":{"type":"array","items":["string","double",{"type":"enum","name":"E","symbols":["A"]},
 {"type":"fixed","name":"F","size":2}]},"default":[]},
@@ -38,11 +39,16 @@ static SCHEMAS: LazyLock<[Schema; 3]> = LazyLock::new(|| {
 /// Parses a schema in the format that the first byte chooses. Its stored texts must be stable.
 pub fn schema_text(input: &[u8]) {
     let Some((known, text)) = choose_schema(input) else { return };
-    let Ok(schema) = Schema::parse(known.format(), &String::from_utf8_lossy(text), &[]) else { return };
+    let text = String::from_utf8_lossy(text);
+    let meaning = |text: &str| Meaning::of(known.format(), text, &[]).map(|meaning| meaning.text);
+    let sent = meaning(&text);
+    let Ok(schema) = Schema::parse(known.format(), &text, &[]) else { return };
     let canonical = schema.canonical_text();
     let stored = Schema::parse(known.format(), &canonical, &[]).expect("the canonical text is valid");
     assert_eq!(stored.canonical_text(), canonical);
     assert_eq!(stored.normalized_text(), schema.normalized_text());
+    assert_eq!(meaning(&canonical), sent);
+    let _ = schema.resolved_text(&[]);
     assert_eq!(stored.incompatibilities_with(&schema), []);
     schema.incompatibilities_with(known);
     known.incompatibilities_with(&schema);
@@ -54,9 +60,9 @@ pub fn schema_frame(input: &[u8]) {
     let Some((schema, [length, rest @ ..])) = choose_schema(input) else { return };
     let Some((header, data)) = rest.split_at_checked(usize::from(*length)) else { return };
     let Ok(frame) = Frame::parse(data, (!header.is_empty()).then_some(header)) else { return };
-    schema.record_name(&frame);
+    schema.record_names(&frame);
     let _ = schema.validate(&frame);
-    if let Ok(json) = schema.decode(&frame) {
+    if let Ok(json) = schema.decode(&frame, Reading { times_as_text: true, map_entries: None }) {
         assert!(!json.contains('\n'), "{json}");
         encode(schema, &json);
     }
@@ -105,7 +111,7 @@ fn encode(schema: &Schema, json: &str) {
     let decode = |framed: &[u8]| {
         let frame = Frame::parse(framed, None).expect("an encoded record has a frame");
         schema.validate(&frame).expect("an encoded record is valid");
-        schema.decode(&frame).expect("an encoded record can be decoded")
+        schema.decode(&frame, Reading::default()).expect("an encoded record can be decoded")
     };
     if let Ok(framed) = schema.encode(ID, json, None) {
         let decoded = decode(&framed);

@@ -9,22 +9,31 @@ mod compatibility;
 mod decimal;
 mod decode;
 mod encode;
+mod meaning;
 mod model;
 mod name;
 mod parse;
+mod resolved;
+mod temporal;
 
-use self::model::{Model, TypeId};
+use std::collections::HashSet;
+
+use self::model::{Model, Type, TypeId};
 use self::parse::Parser;
 use crate::error::{Incompatibility, RecordError, SchemaError};
 use crate::fault::in_import;
 use crate::frame::Frame;
 use crate::json::{Document, KeyOrder};
 use crate::limits::SCHEMA_BYTES_MAX;
-use crate::schema::Import;
+use crate::names::Names;
+use crate::schema::{Import, Reading};
 
 pub(crate) struct AvroSchema {
     model: Model,
     root: TypeId,
+    has_times: bool,
+    /// The names of the branches of all unions.
+    branches: Names,
     canonical: Box<str>,
     normalized: Box<str>,
 }
@@ -33,11 +42,11 @@ impl AvroSchema {
     pub(crate) fn parse(text: &str, imports: &[Import<'_>]) -> Result<Self, SchemaError> {
         let mut parser = Parser::new();
         for import in imports {
-            Document::of_schema(import.text)
+            Document::of_schema_with_comments(import.text)
                 .and_then(|document| parser.add(document.root()))
                 .map_err(|error| in_import(import.name, error))?;
         }
-        let document = Document::of_schema(text)?;
+        let document = Document::of_schema_with_comments(text)?;
         let root = parser.add(document.root())?;
         let canonical = canonical::print(document.root(), KeyOrder::AsWritten)?;
         // It can be longer than the original, and has to be parsed again.
@@ -45,7 +54,31 @@ impl AvroSchema {
             return Err(SchemaError::TooLarge { what: "bytes", max: SCHEMA_BYTES_MAX });
         }
         let normalized = canonical::print(document.root(), KeyOrder::Sorted)?;
-        Ok(Self { model: parser.finish(), root, canonical, normalized })
+        let model = parser.finish();
+        let has_times = model.types.iter().any(|each| each.temporal().is_some());
+        let unions = model.types.iter().filter_map(|each| match each {
+            Type::Union(union) => Some(union.names.iter()),
+            _ => None,
+        });
+        let branches =
+            Names::new(unions.flatten().collect::<HashSet<_>>().into_iter().map(Box::from).collect());
+        Ok(Self { model, root, has_times, branches, canonical, normalized })
+    }
+
+    pub(crate) fn meaning(text: &str, imports: &[Import<'_>]) -> Result<String, SchemaError> {
+        let texts = imports.iter().map(|import| import.text).chain([text]);
+        let documents = texts.map(Document::of_schema_with_comments).collect::<Result<Vec<_>, _>>()?;
+        let mut parser = Parser::new();
+        documents.iter().try_for_each(|document| parser.add(document.root()).map(drop))?;
+        meaning::print(documents.iter().map(Document::root))
+    }
+
+    pub(crate) fn resolved_text(&self, imports: &[Import<'_>]) -> Result<String, SchemaError> {
+        let texts = imports.iter().map(|import| import.text);
+        let imports = texts.map(Document::of_schema_with_comments).collect::<Result<Vec<_>, _>>()?;
+        let own = Document::of_schema(&*self.canonical)?;
+        let resolved = resolved::print(imports.iter().map(Document::root), own.root())?;
+        Ok(canonical::print(Document::of_schema(resolved)?.root(), KeyOrder::AsWritten)?.into())
     }
 
     pub(crate) fn canonical_text(&self) -> String {
@@ -58,23 +91,33 @@ impl AvroSchema {
 
     pub(crate) fn memory_bytes(&self) -> usize {
         let types = size_of_val(self.model.types.as_slice());
-        size_of::<Self>() + types + self.model.footprint.bytes() + self.canonical.len() + self.normalized.len()
+        let branches = self.branches.bytes() + self.branches.len() * 3 * size_of::<Box<str>>();
+        let texts = self.canonical.len() + self.normalized.len();
+        size_of::<Self>() + types + self.model.footprint.bytes() + branches + texts
     }
 
     pub(crate) fn incompatibilities_with(&self, writer: &Self) -> Vec<Incompatibility> {
         compatibility::check(self, writer)
     }
 
-    pub(crate) fn record_name(&self) -> Option<String> {
-        self.model[self.root].identity().map(|identity| identity.full_name.to_string())
+    pub(crate) fn record_names(&self, _: &Frame<'_>) -> Vec<&str> {
+        Vec::from_iter(self.model[self.root].identity().map(|identity| &*identity.full_name))
+    }
+
+    pub(crate) fn has_times(&self) -> bool {
+        self.has_times
+    }
+
+    pub(crate) fn has_branch(&self, name: &str) -> bool {
+        self.branches.contains(name)
     }
 
     pub(crate) fn validate(&self, frame: &Frame<'_>) -> Result<(), RecordError> {
         Ok(decode::validate(&self.model, self.root, frame.body)?)
     }
 
-    pub(crate) fn decode(&self, frame: &Frame<'_>) -> Result<String, RecordError> {
-        Ok(decode::to_json(&self.model, self.root, frame.body)?)
+    pub(crate) fn decode(&self, frame: &Frame<'_>, reading: Reading) -> Result<String, RecordError> {
+        Ok(decode::to_json(&self.model, self.root, frame.body, reading.times_as_text)?)
     }
 
     pub(crate) fn encode(&self, json: &str, out: &mut Vec<u8>) -> Result<(), RecordError> {

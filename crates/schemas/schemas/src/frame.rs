@@ -77,6 +77,15 @@ impl<'a> Frame<'a> {
     }
 }
 
+/// Returns the number if a key looks like one from Kafka's `LongSerializer`: eight bytes that are no text. Below 2^56, it
+/// starts with a zero byte, and thus seems to name a schema too.
+pub fn integer_key(key: &[u8]) -> Option<i64> {
+    let bytes = key.try_into().ok()?;
+    let is_text =
+        str::from_utf8(key).is_ok_and(|text| !text.contains(|it: char| it.is_control() && !it.is_whitespace()));
+    (!is_text).then(|| i64::from_be_bytes(bytes))
+}
+
 #[inline]
 fn split_prefix(bytes: &[u8]) -> Option<(SchemaRef, &[u8])> {
     match bytes.split_first()? {
@@ -102,6 +111,11 @@ impl SchemaId {
 }
 
 impl Part {
+    /// Returns whether a subject has the name that serializers choose by default for this part.
+    pub fn has_subject(self, subject: &str) -> bool {
+        subject.ends_with(if self == Self::Key { "-key" } else { "-value" })
+    }
+
     /// Returns the name of the header that can name this part's schema.
     pub fn header(self) -> &'static str {
         match self {

@@ -4,6 +4,7 @@
 //! [`Document`] loses nothing, and takes at most twice the size of its text. `serde_json` still checks the syntax.
 
 mod equality;
+mod lenient;
 mod number;
 mod text;
 
@@ -14,7 +15,9 @@ use serde::de::IgnoredAny;
 
 pub(crate) use self::equality::{Fingerprint, find_repeat};
 pub(crate) use self::number::Number;
-pub(crate) use self::text::{KeyOrder, push_comma, push_escaped, push_key, push_string, without_whitespace};
+pub(crate) use self::text::{
+    KeyOrder, Numbers, push_comma, push_escaped, push_key, push_string, without_whitespace,
+};
 use self::text::{first_scalar, unquote};
 use crate::error::{RecordError, SchemaError};
 use crate::fault::{Fault, Step, descend, excerpt};
@@ -26,7 +29,7 @@ const _: () = assert!(JSON_BYTES_MAX < OBJECT as usize);
 
 /// Well-formed JSON with at most [`DEPTH_MAX`] levels.
 pub(crate) struct Document<'a> {
-    text: &'a str,
+    text: Cow<'a, str>,
     /// One for each key and value, in the order of the text. For a scalar, it is the offset in the text. For a
     /// container, it is [`ARRAY`] or [`OBJECT`] plus the index of the first token after its contents.
     tokens: Vec<u32>,
@@ -59,23 +62,31 @@ pub(crate) enum Kind {
 impl<'a> Document<'a> {
     pub(crate) fn of_record(text: &'a str) -> Result<Self, Fault> {
         check_syntax(text)?;
-        Self::index(text)
+        Self::index(text.into())
     }
 
-    /// Also refuses repeated keys, because libraries disagree on which one counts.
-    pub(crate) fn of_schema(text: &'a str) -> Result<Self, SchemaError> {
-        let invalid = |fault: Fault| {
+    /// Of repeated keys, the last counts.
+    pub(crate) fn of_schema(text: impl Into<Cow<'a, str>>) -> Result<Self, SchemaError> {
+        let text = text.into();
+        check_syntax(&text).map_err(|fault| {
             let RecordError { path, reason } = fault.into();
             SchemaError::Invalid { place: path, reason }
-        };
-        check_syntax(text).map_err(invalid)?;
-        let document = Self::index(text)
-            .map_err(|_| SchemaError::TooLarge { what: "levels of nesting", max: DEPTH_MAX })?;
-        document.root().refuse_repeated_keys().map_err(invalid)?;
-        Ok(document)
+        })?;
+        let too_deep = |_| SchemaError::TooLarge { what: "levels of nesting", max: DEPTH_MAX };
+        let document = Self::index(text).map_err(too_deep)?;
+        if document.root().refuse_repeated_keys().is_ok() {
+            return Ok(document);
+        }
+        let mut distinct = String::new();
+        lenient::print_with_distinct_keys(document.root(), &mut distinct);
+        Self::index(distinct.into()).map_err(too_deep)
     }
 
-    fn index(text: &'a str) -> Result<Self, Fault> {
+    pub(crate) fn of_schema_with_comments(text: &'a str) -> Result<Self, SchemaError> {
+        Self::of_schema(lenient::without_comments(text))
+    }
+
+    fn index(text: Cow<'a, str>) -> Result<Self, Fault> {
         let mut tokens = Vec::with_capacity(text.len().div_ceil(2));
         let mut open = [0; DEPTH_MAX];
         let (mut depth, mut offset) = (0, 0);

@@ -21,9 +21,9 @@ use crate::budget::Budget;
 use crate::error::{Incompatibility, RecordError, SchemaError};
 use crate::fault::{Fault, in_import};
 use crate::frame::Frame;
-use crate::json::{Document, Json, KeyOrder, without_whitespace};
+use crate::json::{Document, Json, KeyOrder, Numbers, without_whitespace};
 use crate::limits::SCHEMA_BYTES_MAX;
-use crate::schema::Import;
+use crate::schema::{Import, Reading};
 
 /// Steps for each byte of a record. Ordinary schemas take one or two, and hundreds of alternatives still fit.
 const STEPS_PER_BYTE: usize = 128;
@@ -40,7 +40,7 @@ impl JsonSchema {
         let document = Document::of_schema(text)?;
         let mut imported = Vec::new();
         for Import { name, text } in imports {
-            imported.push((*name, Document::of_schema(text).map_err(|error| in_import(name, error))?));
+            imported.push((*name, Document::of_schema(*text).map_err(|error| in_import(name, error))?));
         }
         let root = document.root();
         let canonical = root.to_text(KeyOrder::AsWritten);
@@ -54,6 +54,12 @@ impl JsonSchema {
             canonical: canonical.into(),
             normalized: root.to_text(KeyOrder::Sorted).into(),
         })
+    }
+
+    pub(crate) fn meaning(text: &str) -> Result<String, SchemaError> {
+        let mut meaning = String::new();
+        Document::of_schema(text)?.root().print_value(Numbers::Exact, &mut meaning);
+        Ok(meaning)
     }
 
     pub(crate) fn canonical_text(&self) -> String {
@@ -74,8 +80,8 @@ impl JsonSchema {
         compatibility::check(&self.model, &writer.model)
     }
 
-    pub(crate) fn record_name(&self) -> Option<String> {
-        self.title.clone()
+    pub(crate) fn record_names(&self, _: &Frame<'_>) -> Vec<&str> {
+        Vec::from_iter(self.title.as_deref())
     }
 
     pub(crate) fn validate(&self, frame: &Frame<'_>) -> Result<(), RecordError> {
@@ -83,7 +89,7 @@ impl JsonSchema {
     }
 
     /// A record that does not fit the schema is shown too. It is often the one that people look for.
-    pub(crate) fn decode(&self, frame: &Frame<'_>) -> Result<String, RecordError> {
+    pub(crate) fn decode(&self, frame: &Frame<'_>, _: Reading) -> Result<String, RecordError> {
         Ok(without_whitespace(text_of(frame)?)?)
     }
 

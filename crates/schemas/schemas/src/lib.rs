@@ -11,10 +11,14 @@ mod frame;
 mod json;
 mod json_schema;
 pub mod limits;
+mod meaning;
+mod moment;
 mod names;
 mod protobuf;
 mod schema;
 
 pub use error::{Incompatibility, RecordError, SchemaError};
-pub use frame::{Frame, FrameError, Part, SchemaId, SchemaRef};
-pub use schema::{Format, Import, Schema};
+pub use frame::{Frame, FrameError, Part, SchemaId, SchemaRef, integer_key};
+pub use meaning::{MapPositions, Meaning};
+pub use moment::Moment;
+pub use schema::{Format, Import, MapEntries, Reading, Schema};

@@ -1,6 +1,6 @@
 //! Calls with bare payloads, and with errors as text.
 
-use highwater_schemas::{Format, Frame, Schema, SchemaId};
+use highwater_schemas::{Format, Frame, Reading, Schema, SchemaId};
 
 const PREFIX: [u8; 5] = [0, 0, 0, 0, 1];
 
@@ -17,7 +17,7 @@ pub(crate) fn validate(schema: &Schema, payload: impl AsRef<[u8]>) -> Result<(),
 }
 
 pub(crate) fn decode(schema: &Schema, payload: impl AsRef<[u8]>) -> Result<String, String> {
-    schema.decode(&frame(payload.as_ref())).map_err(|error| error.to_string())
+    schema.decode(&frame(payload.as_ref()), Reading::default()).map_err(|error| error.to_string())
 }
 
 pub(crate) fn encode(schema: &Schema, json: &str) -> Result<Vec<u8>, String> {

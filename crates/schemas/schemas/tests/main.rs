@@ -7,4 +7,5 @@ mod calls;
 mod json_schema_generated;
 mod json_schema_limits;
 mod protobuf;
+mod respellings;
 mod scenarios;

@@ -4,10 +4,11 @@ mod canonical_text;
 mod compatibility;
 mod generated;
 mod limits;
+mod message_indexes;
 mod records;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use highwater_schemas::{Format, Frame, Import, Schema, SchemaId};
+use highwater_schemas::{Format, Frame, Import, Reading, Schema, SchemaId};
 use prost::Message;
 use prost_types::FileDescriptorProto;
 
@@ -53,7 +54,7 @@ fn validate(schema: &Schema, payload: &[u8]) -> Result<(), String> {
 }
 
 fn decode(schema: &Schema, payload: &[u8]) -> Result<String, String> {
-    schema.decode(&frame(&[&PREFIX, payload].concat())).map_err(|error| error.to_string())
+    schema.decode(&frame(&[&PREFIX, payload].concat()), Reading::default()).map_err(|error| error.to_string())
 }
 
 /// Returns the payload.

@@ -7,16 +7,19 @@
 //! | `schema` | the schema for the next lines | |
 //! | `canonical`, `normalized`, `name` | | that text of the schema |
 //! | `same` | another spelling of the schema | |
+//! | `alike`, `unlike` | a schema with the same meaning, or with another | |
+//! | `resolved` | | its text with the references written out |
 //! | `reads`, `read-by` | another schema | the incompatibilities |
 //! | `validate` | a payload as text | |
 //! | `show` | a payload as text | its JSON |
 //! | `decode` | a payload in hex | its JSON |
 //! | `encode` | JSON | the payload in hex |
 //! | `echo` | JSON | the JSON after encoding and decoding, if it differs |
+//! | `readable` | JSON | like `echo`, with dates and times as text |
 
 use std::{fs, mem};
 
-use highwater_schemas::{Format, Import, Schema};
+use highwater_schemas::{Format, Import, Meaning, Reading, Schema};
 
 use crate::calls::{decode, encode, frame, reads, validate};
 
@@ -53,7 +56,7 @@ fn json_compatibility_follows_confluents_rules() {
 fn play(format: Format, file: &str) {
     let text = fs::read_to_string(format!("{}/tests/scenarios/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     let text = text.replace("\n  ", "");
-    let mut player = Player { format, imports: Vec::new(), schema: None };
+    let mut player = Player { format, imports: Vec::new(), schema: None, source: ("", Vec::new()) };
     let mut wrong = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let (call, expected) = line.split_once("=> ").unwrap_or((line, ""));
@@ -70,16 +73,37 @@ struct Player<'a> {
     format: Format,
     imports: Vec<Import<'a>>,
     schema: Option<Schema>,
+    /// The text of `schema`, and its imports.
+    source: (&'a str, Vec<Import<'a>>),
 }
 
 impl<'a> Player<'a> {
     fn run(&mut self, command: &str, input: &'a str) -> Result<String, String> {
         match command {
             "import" => self.imports.extend(input.split_once(' ').map(|(name, text)| Import { name, text })),
-            "schema" => self.schema = Some(self.parse(input)?),
+            "schema" => {
+                self.source = (input, self.imports.clone());
+                self.schema = Some(self.parse(input)?);
+            }
+            "alike" | "unlike" => {
+                let other = Meaning::of(self.format, input, &mem::take(&mut self.imports)).unwrap();
+                let own = Meaning::of(self.format, self.source.0, &self.source.1).unwrap();
+                assert_eq!(own == other, command == "alike", "{}\n{}", own.text, other.text);
+            }
+            "resolved" => return Ok(self.schema().resolved_text(&self.source.1).unwrap()),
+            "readable" => {
+                let payload = encode(self.schema(), input)?;
+                let json =
+                    self.schema().decode(&frame(&payload), Reading { times_as_text: true, map_entries: None });
+                let json = json.unwrap();
+                assert_eq!(encode(self.schema(), &json).unwrap(), payload, "{json}");
+                if json != input {
+                    return Ok(json);
+                }
+            }
             "canonical" => return Ok(self.schema().canonical_text()),
             "normalized" => return Ok(self.schema().normalized_text()),
-            "name" => return Ok(self.schema().record_name(&frame(&[])).unwrap_or_default()),
+            "name" => return Ok(self.schema().record_names(&frame(&[])).concat()),
             "same" => assert_eq!(self.parse(input)?.canonical_text(), self.schema().canonical_text()),
             "reads" => self.parse(input).and_then(|writer| reads(self.schema(), &writer))?,
             "read-by" => reads(&self.parse(input)?, self.schema())?,

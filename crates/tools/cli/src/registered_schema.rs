@@ -29,11 +29,7 @@ impl RegisteredSchema {
         Self::parse(SchemaId(found.id), &found.definition.unwrap_or_default(), &found.imports)
     }
 
-    /// Parses what the registry has returned.
-    ///
-    /// # Errors
-    /// Returns [`CliError::UnusableSchema`].
-    pub fn parse(
+    fn parse(
         id: SchemaId,
         definition: &v1::SchemaDefinition,
         imports: &[v1::SchemaImport],

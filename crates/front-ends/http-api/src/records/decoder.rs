@@ -109,7 +109,7 @@ impl Decoder {
         };
         Some(match &self.schemas[&frame.schema] {
             Ok((id, schema)) => {
-                schema.decode(&frame).map(|json| (*id, json)).map_err(|error| Undecoded::Mismatch(*id, error))
+                schema.decode(&frame, Default::default()).map(|json| (*id, json)).map_err(|error| Undecoded::Mismatch(*id, error))
             }
             Err(error) => Err(Undecoded::NoSchema(error)),
         })

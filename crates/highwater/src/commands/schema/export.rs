@@ -9,10 +9,9 @@ use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{ProgressBar, say};
-use highwater_cli::registered_schema::RegisteredSchema;
 use highwater_client::{Admin, v1};
 use highwater_https::Method;
-use highwater_schemas::SchemaId;
+use highwater_schemas::{Format, Import, Meaning, SchemaId};
 use serde_json::{Value, json};
 
 use super::copy::{
@@ -111,10 +110,11 @@ async fn is_same_schema(
     }
     let request = v1::GetSchemaRequest { id, include_imports: true, ..Default::default() };
     let imports = admin.get_schema(&request).await?.imports;
-    Ok(match [ours, theirs].map(|definition| RegisteredSchema::parse(SchemaId(id), definition, &imports)) {
-        [Ok(ours), Ok(theirs)] => ours.schema.normalized_text() == theirs.schema.normalized_text(),
-        _ => false,
-    })
+    let imports: Vec<_> =
+        imports.iter().map(|import| Import { name: &import.name, text: &import.text }).collect();
+    let meaning =
+        |sent: &v1::SchemaDefinition| Meaning::of(Format::from_name(&sent.format)?, &sent.text, &imports).ok();
+    Ok(meaning(ours).zip(meaning(theirs)).is_some_and(|(ours, theirs)| ours.text == theirs.text))
 }
 
 async fn write_versions(api: &RemoteApi, plan: &Plan<'_>, target: &Contents) -> Result<(), CliError> {

@@ -8,8 +8,8 @@ use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_cli::output::bytes;
 use highwater_client::v1;
-use highwater_schemas::Format;
 use highwater_schemas::limits::SCHEMA_BYTES_MAX;
+use highwater_schemas::{Format, Schema, SchemaError};
 use highwater_types::text_file::as_utf8;
 use serde_json::Value;
 
@@ -83,7 +83,13 @@ fn format_of_name(file: &Path) -> Option<Format> {
 
 /// Does not guess: `{"type": "string"}` is valid in two formats, whose records differ.
 fn format_of_text(text: &str) -> Result<Option<Format>, serde_json::Error> {
-    // JSON with a comment at its top gets an error about JSON.
+    // Only Avro can be JSON with comments.
+    let is_avro =
+        || matches!(Schema::parse(Format::Avro, text, &[]), Ok(_) | Err(SchemaError::UnknownReference { .. }));
+    if serde_json::from_str::<Value>(text).is_err() && is_avro() {
+        return Ok(Some(Format::Avro));
+    }
+    // Other JSON with a comment at its top gets an error about JSON.
     let first = text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with("//"));
     if !first.unwrap_or_default().starts_with(['{', '[', '"']) {
         return Ok(Some(Format::Protobuf));

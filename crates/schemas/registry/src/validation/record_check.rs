@@ -41,8 +41,8 @@ struct PartCheck {
     part: Part,
     rule: SchemaRule,
     last_parsed: Option<(SchemaRef, Arc<Schema>)>,
-    /// With the name of the record's type, if that is part of the subject.
-    last_registered: Option<(SchemaRef, Option<String>)>,
+    /// With the names that the record's type can have, if that is part of the subject.
+    last_registered: Option<(SchemaRef, Vec<String>)>,
 }
 
 impl<'a> RecordCheck<'a> {
@@ -94,28 +94,26 @@ impl PartCheck {
 
     fn check_subject(&mut self, job: &Job, catalog: &Catalog, frame: &Frame<'_>) -> Result<(), Fault> {
         let name = frame.schema;
-        let mut record_name = None;
+        let mut records = Vec::new();
         if self.rule.naming != SubjectNaming::Topic {
-            let unnamed =
-                || Fault::Invalid(format!("schema {name} gives its type no name, so it has no subject"));
-            record_name = Some(self.parsed(job, catalog, name)?.record_name(frame).ok_or_else(unnamed)?);
+            records.extend(self.parsed(job, catalog, name)?.record_names(frame).into_iter().map(str::to_owned));
         }
-        if self
-            .last_registered
-            .as_ref()
-            .is_some_and(|(schema, record)| *schema == name && *record == record_name)
-        {
+        if self.last_registered.as_ref().is_some_and(|(schema, last)| *schema == name && *last == records) {
             return Ok(());
         }
-        let subject = match (&record_name, self.rule.naming) {
-            (None, _) => subject_of_topic(&job.topic, self.part),
-            (Some(record), SubjectNaming::Record) => Subject::unchecked(record),
-            (Some(record), _) => Subject::unchecked(&format!("{}-{record}", job.topic)),
+        let subjects: Vec<_> = match self.rule.naming {
+            SubjectNaming::Topic => vec![subject_of_topic(&job.topic, self.part)],
+            SubjectNaming::Record => records.iter().map(|record| Subject::unchecked(record)).collect(),
+            SubjectNaming::TopicAndRecord => {
+                records.iter().map(|record| Subject::unchecked(&format!("{}-{record}", job.topic))).collect()
+            }
         };
-        if !has_schema(catalog, &subject, name) {
+        let unnamed = || Fault::Invalid(format!("schema {name} gives its type no name, so it has no subject"));
+        let subject = subjects.first().ok_or_else(unnamed)?;
+        if !subjects.iter().any(|subject| has_schema(catalog, subject, name)) {
             return Err(Fault::Unregistered(format!("its schema {name} is no version of subject '{subject}'")));
         }
-        self.last_registered = Some((name, record_name));
+        self.last_registered = Some((name, records));
         Ok(())
     }
 

@@ -171,9 +171,9 @@ impl<'a> Check<'a> {
 /// Returns whether two types correspond, without a look at their contents.
 fn matches(reader: &Type, writer: &Type) -> bool {
     match (reader, writer) {
-        (Type::Long, Type::Int)
-        | (Type::Float, Type::Int | Type::Long)
-        | (Type::Double, Type::Int | Type::Long | Type::Float)
+        (Type::Long(_), Type::Int(_))
+        | (Type::Float, Type::Int(_) | Type::Long(_))
+        | (Type::Double, Type::Int(_) | Type::Long(_) | Type::Float)
         | (Type::String, Type::Bytes(_))
         | (Type::Bytes(_), Type::String) => true,
         _ if reader.keyword() != writer.keyword() => false,

@@ -2,6 +2,7 @@
 //!
 //! The JSON is Avro's own JSON encoding, with two changes for those who read and search it. A decimal is a number. The
 //! value of a union stands alone, and is wrapped as `{"branch": value}` only if it could belong to another branch.
+//! On request, dates and times are text.
 
 use std::fmt::{Debug, Display, Write};
 use std::ops::Range;
@@ -9,6 +10,7 @@ use std::ops::Range;
 use super::binary::Input;
 use super::decimal::Decimal;
 use super::model::{Model, Record, Type, TypeId, Union};
+use super::temporal::Temporal;
 use crate::budget::Budget;
 use crate::fault::{Fault, Step, descend};
 use crate::json::{Kind, push_comma, push_escaped, too_much_json};
@@ -26,9 +28,14 @@ pub(super) fn validate(model: &Model, root: TypeId, payload: &[u8]) -> Result<()
     Decoder::new(model, payload, None).payload(root)
 }
 
-pub(super) fn to_json(model: &Model, root: TypeId, payload: &[u8]) -> Result<String, Fault> {
+pub(super) fn to_json(
+    model: &Model,
+    root: TypeId,
+    payload: &[u8],
+    times_as_text: bool,
+) -> Result<String, Fault> {
     let mut json = String::new();
-    Decoder::new(model, payload, Some(&mut json)).payload(root)?;
+    Decoder { times_as_text, ..Decoder::new(model, payload, Some(&mut json)) }.payload(root)?;
     Ok(json)
 }
 
@@ -36,13 +43,14 @@ struct Decoder<'a> {
     model: &'a Model,
     input: Input<'a>,
     json: Option<&'a mut String>,
+    times_as_text: bool,
     budget: Budget,
 }
 
 impl<'a> Decoder<'a> {
     fn new(model: &'a Model, payload: &'a [u8], json: Option<&'a mut String>) -> Self {
         let budget = Budget::new(VALUES_MIN + VALUES_PER_BYTE * payload.len());
-        Self { model, input: Input { rest: payload }, json, budget }
+        Self { model, input: Input { rest: payload }, json, times_as_text: false, budget }
     }
 
     fn payload(mut self, root: TypeId) -> Result<(), Fault> {
@@ -63,8 +71,8 @@ impl<'a> Decoder<'a> {
         match &self.model[id] {
             Type::Null => self.write("null"),
             Type::Boolean => self.input.boolean().and_then(|value| self.write(value)),
-            Type::Int => self.input.int().and_then(|value| self.write(value)),
-            Type::Long => self.input.long().and_then(|value| self.write(value)),
+            Type::Int(temporal) => self.input.int().and_then(|value| self.integer(value.into(), *temporal)),
+            Type::Long(temporal) => self.input.long().and_then(|value| self.integer(value, *temporal)),
             Type::Float => self.input.array().and_then(|bytes| self.float(f32::from_le_bytes(bytes))),
             Type::Double => self.input.array().and_then(|bytes| self.float(f64::from_le_bytes(bytes))),
             Type::Bytes(decimal) => self.input.bytes().and_then(|bytes| self.bytes(bytes, *decimal)),
@@ -80,6 +88,13 @@ impl<'a> Decoder<'a> {
             Type::Map(values) => self.map(*values, descend(depth)?),
             Type::Record(record) => self.record(record, descend(depth)?),
             Type::Union(union) => self.union(union, depth),
+        }
+    }
+
+    fn integer(&mut self, value: i64, temporal: Option<Temporal>) -> Result<(), Fault> {
+        match temporal.filter(|_| self.times_as_text).and_then(|temporal| temporal.to_text(value)) {
+            Some(text) => self.write_string(text.chars()),
+            None => self.write(value),
         }
     }
 
@@ -175,6 +190,7 @@ impl<'a> Decoder<'a> {
         let has_strings = union.kinds[Kind::String as usize] > 0;
         Ok(match branch {
             _ if union.kinds[branch.kind() as usize] > 1 => true,
+            Type::Int(Some(_)) | Type::Long(Some(_)) => has_strings && self.times_as_text,
             Type::Float if has_strings => !f32::from_le_bytes(ahead.array()?).is_finite(),
             Type::Double if has_strings => !f64::from_le_bytes(ahead.array()?).is_finite(),
             Type::Record(record) => record.names.len() == 1 && union.names.contains(&record.names[0]),

@@ -68,14 +68,18 @@ impl Encoder<'_> {
 
     fn scalar(&mut self, expected: &Type, json: Json<'_>) -> Result<(), Fault> {
         let mismatch = || Fault::new(format!("expected {expected}, found {json}"));
-        let long = || json.as_number()?.to_i64();
+        // A default is read as other libraries read it.
+        let temporal =
+            expected.temporal().filter(|_| json.kind() == Kind::String && self.source == Source::Record);
+        let units = temporal.map(|temporal| temporal.to_units(json)).transpose()?;
+        let long = || units.or_else(|| json.as_number()?.to_i64());
         match expected {
             Type::Null if json.kind() == Kind::Null => {}
             Type::Boolean => self.out.push(json.as_bool().ok_or_else(mismatch)?.into()),
-            Type::Int => {
+            Type::Int(_) => {
                 put_long(self.out, long().filter(|&it| i32::try_from(it).is_ok()).ok_or_else(mismatch)?)
             }
-            Type::Long => put_long(self.out, long().ok_or_else(mismatch)?),
+            Type::Long(_) => put_long(self.out, long().ok_or_else(mismatch)?),
             Type::Float => self.out.extend(float::<f32>(json).ok_or_else(mismatch)?.to_le_bytes()),
             Type::Double => self.out.extend(float::<f64>(json).ok_or_else(mismatch)?.to_le_bytes()),
             Type::String => put_bytes(self.out, json.as_str().ok_or_else(mismatch)?.as_bytes()),
@@ -195,10 +199,12 @@ impl Encoder<'_> {
         for (position, &branch) in union.branches.iter().enumerate() {
             self.budget.spend(1)?;
             let is_alike = self.model[branch].kind() == json.kind();
-            // Without a branch for strings, "NaN" can still be a float.
+            // Without a branch for strings, "NaN" can still be a float, and "2026-05-01" a date.
             if is_alike || alike == 0 || self.source == Source::Default {
                 let Some(fault) = self.try_branch(union, position, json, depth)? else { return Ok(()) };
-                if is_alike && alike == 1 {
+                let is_time =
+                    alike == 0 && json.kind() == Kind::String && self.model[branch].temporal().is_some();
+                if (is_alike && alike == 1) || is_time {
                     explanation.get_or_insert(fault);
                 }
             }

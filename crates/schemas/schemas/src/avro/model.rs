@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::Index;
 
 use super::decimal::Decimal;
+use super::temporal::Temporal;
 use crate::budget::Footprint;
 use crate::fault::excerpt;
 use crate::json::Kind;
@@ -13,8 +14,8 @@ use crate::names::Names;
 pub(super) const PRIMITIVES: [Type; 8] = [
     Type::Null,
     Type::Boolean,
-    Type::Int,
-    Type::Long,
+    Type::Int(None),
+    Type::Long(None),
     Type::Float,
     Type::Double,
     Type::Bytes(None),
@@ -32,8 +33,8 @@ pub(super) struct TypeId(pub(super) usize);
 pub(super) enum Type {
     Null,
     Boolean,
-    Int,
-    Long,
+    Int(Option<Temporal>),
+    Long(Option<Temporal>),
     Float,
     Double,
     Bytes(Option<Decimal>),
@@ -106,8 +107,8 @@ impl Type {
         match self {
             Self::Null => "null",
             Self::Boolean => "boolean",
-            Self::Int => "int",
-            Self::Long => "long",
+            Self::Int(_) => "int",
+            Self::Long(_) => "long",
             Self::Float => "float",
             Self::Double => "double",
             Self::Bytes(_) => "bytes",
@@ -143,12 +144,19 @@ impl Type {
         }
     }
 
+    pub(super) fn temporal(&self) -> Option<Temporal> {
+        match self {
+            Self::Int(temporal) | Self::Long(temporal) => *temporal,
+            _ => None,
+        }
+    }
+
     /// Returns what the values of a union's branch are in JSON.
     pub(super) fn kind(&self) -> Kind {
         match self {
             Self::Null => Kind::Null,
             Self::Boolean => Kind::Boolean,
-            Self::Int | Self::Long | Self::Float | Self::Double => Kind::Number,
+            Self::Int(_) | Self::Long(_) | Self::Float | Self::Double => Kind::Number,
             Self::Bytes(_) | Self::Fixed(_) if self.decimal().is_some() => Kind::Number,
             Self::Bytes(_) | Self::Fixed(_) | Self::String | Self::Enum(_) => Kind::String,
             Self::Array(_) => Kind::Array,

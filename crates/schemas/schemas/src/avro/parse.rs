@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use super::decimal::Decimal;
 use super::model::{Enum, Field, Fixed, Identity, Model, PRIMITIVES, Record, Type, TypeId, Union};
 use super::name;
+use super::temporal::Temporal;
 use crate::budget::Footprint;
 use crate::error::SchemaError;
 use crate::fault::excerpt;
@@ -50,6 +51,8 @@ impl Parser {
             "array" => Type::Array(self.schema(json.required("items")?, namespace)?),
             "map" => Type::Map(self.schema(json.required("values")?, namespace)?),
             "bytes" => Type::Bytes(Decimal::of_schema(json)),
+            "int" if let Some(temporal) = Temporal::of_schema(json, "int") => Type::Int(Some(temporal)),
+            "long" if let Some(temporal) = Temporal::of_schema(json, "long") => Type::Long(Some(temporal)),
             _ => return self.look_up(keyword, namespace),
         };
         self.push(parsed)

@@ -3,13 +3,38 @@
 use std::borrow::Cow;
 use std::iter;
 
-use super::{Json, Kind, check_syntax};
+use super::{Json, Kind, Number, check_syntax};
 use crate::fault::Fault;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KeyOrder {
     AsWritten,
     Sorted,
+}
+
+/// Which spellings of a number are printed alike.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Numbers {
+    AsWritten,
+    /// Those with the same value.
+    Exact,
+    /// Also fractions that round to the same `f64`.
+    Doubles,
+}
+
+impl Numbers {
+    pub(crate) fn print(self, literal: &str, out: &mut String) {
+        if self == Self::AsWritten {
+            return out.push_str(literal);
+        }
+        let is_rounded = self == Self::Doubles && literal.contains(['.', 'e', 'E']);
+        let double = literal.parse::<f64>().ok().filter(|double| is_rounded && double.is_finite());
+        let rounded = double.map(|double| format!("{double:e}"));
+        let number = Number::of_literal(rounded.as_deref().unwrap_or(literal));
+        out.extend(number.is_negative.then_some('-'));
+        out.extend(number.digits().map(|digit| char::from(b'0' + digit)));
+        out.push_str(&format!("e{}", number.exponent));
+    }
 }
 
 impl<'a> Json<'a> {
@@ -21,12 +46,21 @@ impl<'a> Json<'a> {
     }
 
     pub(crate) fn print(self, order: KeyOrder, out: &mut String) {
+        self.print_with(order, Numbers::AsWritten, out);
+    }
+
+    /// Prints equal values alike. The result is only for comparing them, and is not JSON.
+    pub(crate) fn print_value(self, numbers: Numbers, out: &mut String) {
+        self.print_with(KeyOrder::Sorted, numbers, out);
+    }
+
+    fn print_with(self, order: KeyOrder, numbers: Numbers, out: &mut String) {
         match self.kind() {
             Kind::Array => {
                 out.push('[');
                 for item in self.items() {
                     push_comma(out);
-                    item.print(order, out);
+                    item.print_with(order, numbers, out);
                 }
                 out.push(']');
             }
@@ -34,12 +68,13 @@ impl<'a> Json<'a> {
                 out.push('{');
                 for (key, value) in self.members_in(order) {
                     push_key(out, &key);
-                    value.print(order, out);
+                    value.print_with(order, numbers, out);
                 }
                 out.push('}');
             }
             Kind::String => push_string(out, &unquote(self.literal())),
-            Kind::Null | Kind::Boolean | Kind::Number => out.push_str(self.literal()),
+            Kind::Number => numbers.print(self.literal(), out),
+            Kind::Null | Kind::Boolean => out.push_str(self.literal()),
         }
     }
 

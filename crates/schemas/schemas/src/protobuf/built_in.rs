@@ -6,6 +6,10 @@ use prost_types::FileDescriptorProto;
 
 pub(super) const CONFLUENT_OPTIONS: &str = "confluent/meta.proto";
 
+pub(crate) fn is_built_in(name: &str) -> bool {
+    well_known(name).is_some() || text(name).is_some()
+}
+
 /// Returns a file in `google/protobuf/`.
 pub(super) fn well_known(name: &str) -> Option<FileDescriptor> {
     name.starts_with("google/protobuf/").then(DescriptorPool::global)?.get_file_by_name(name)

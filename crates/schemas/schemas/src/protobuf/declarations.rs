@@ -148,7 +148,7 @@ impl Declarations {
     }
 }
 
-fn claims_to_be_map_entry(message: &DescriptorProto) -> bool {
+pub(super) fn claims_to_be_map_entry(message: &DescriptorProto) -> bool {
     message.options.as_ref().is_some_and(|options| {
         let mut enabled = options.uninterpreted_option.iter().filter(|option| option.identifier_value() == "true");
         options.map_entry()

@@ -2,31 +2,30 @@
 //!
 //! Fields have the names of the `.proto` file, and 64-bit integers are numbers with all their digits. A field that
 //! cannot be unset appears even with its default value. A well-known type that its special form cannot express, such as
-//! an `Any` of an unknown type, is an object of its fields.
+//! an `Any` of an unknown type, is an object of its fields. A field that the schema lacks has its number in brackets.
 
 use std::collections::{HashMap, HashSet};
-use std::ops::RangeInclusive;
 
+use prost::encoding::WireType;
+use prost_types::Duration;
 use prost_types::field_descriptor_proto::Type;
-use prost_types::{Duration, Timestamp};
 
 use super::json::JsonWriter;
 use super::types::{Field, JsonForm, Kind, Label, Message, Types};
-use super::validate::{utf8, validate};
+use super::validate::{UnknownFields, utf8, validate};
 use super::wire::{Reader, deeper};
 use super::{misfit, scalar};
 use crate::error::RecordError;
+use crate::moment::{SECOND_NANOS, to_rfc_3339};
 
 /// Fields of a message and of the messages around it, which take 12 MiB. A packed list counts once.
 const OCCURRENCES_MAX: usize = 400_000;
-/// The years 1 to 9999, which RFC 3339 can express.
-const TIMESTAMP_SECONDS: RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
 /// 10,000 years, the limit of `google.protobuf.Duration`.
 const DURATION_SECONDS_MAX: u64 = 315_576_000_000;
 const NANOS_MAX: u32 = 999_999_999;
 
 pub(super) fn decode(types: &Types, message: &Message, payload: &[u8]) -> Result<String, RecordError> {
-    validate(types, message, payload)?;
+    validate(types, message, payload, UnknownFields::Skipped)?;
     let mut decoder = Decoder { types, out: JsonWriter::default(), occurrences: 0 };
     decoder.message(message, &[Occurrence::of(payload)], 0)?;
     Ok(decoder.out.finish())
@@ -45,6 +44,8 @@ struct Decoder<'t> {
 #[derive(Clone, Copy)]
 struct Occurrence<'a> {
     number: u32,
+    /// Tells how to show a field that the schema lacks.
+    wire_type: WireType,
     /// `None` only makes the field appear.
     bytes: Option<&'a [u8]>,
 }
@@ -54,7 +55,10 @@ impl Decoder<'_> {
     fn message(&mut self, message: &Message, parts: &[Occurrence<'_>], depth: usize) -> Written {
         let (depth, outside) = (deeper(depth)?, self.occurrences);
         let found = self.split(message, parts)?;
+        let has_unknown = || found.iter().any(|each| message.field(each.number).is_none());
         match message.form {
+            JsonForm::Object => self.object(message, &found, depth)?,
+            _ if has_unknown() => self.object(message, &found, depth)?,
             JsonForm::Wrapper => self.field(&message.fields[0], &found, depth)?,
             JsonForm::Value => match found.first().and_then(|first| message.field(first.number)) {
                 Some(field) => self.field(field, &found, depth)?,
@@ -65,7 +69,6 @@ impl Decoder<'_> {
                 None => self.object(message, &found, depth)?,
             },
             JsonForm::Any => self.any(message, &found, depth)?,
-            JsonForm::Object => self.object(message, &found, depth)?,
         }
         self.occurrences = outside;
         Ok(())
@@ -77,16 +80,20 @@ impl Decoder<'_> {
         message: &Message,
         parts: &[Occurrence<'a>],
     ) -> Result<Vec<Occurrence<'a>>, RecordError> {
-        let mut found: Vec<_> =
-            message.never_unset.iter().map(|&number| Occurrence { number, bytes: None }).collect();
+        let mut found: Vec<_> = message
+            .never_unset
+            .iter()
+            .map(|&number| Occurrence { number, bytes: None, ..Occurrence::of(&[]) })
+            .collect();
         for mut reader in values(parts).map(Reader) {
-            while let Some((number, bytes)) = reader.field()? {
+            while !reader.is_empty() {
+                let (number, wire_type) = reader.tag()?;
                 if self.occurrences + found.len() >= OCCURRENCES_MAX {
                     return Err(misfit(format!(
                         "a message has more than {OCCURRENCES_MAX} values, too many to show"
                     )));
                 }
-                found.push(Occurrence { number, bytes: Some(bytes) });
+                found.push(Occurrence { number, wire_type, bytes: Some(reader.value(wire_type)?) });
             }
         }
         self.occurrences += found.len();
@@ -105,12 +112,37 @@ impl Decoder<'_> {
 
     fn members(&mut self, message: &Message, found: &[Occurrence<'_>], depth: usize) -> Written {
         for same in found.chunk_by(|one, next| one.number == next.number) {
-            let field = message.field(same[0].number).expect("validation refuses unknown fields");
             self.out.separate()?;
-            self.out.raw(format_args!("\"{}\":", field.name))?;
-            self.field(field, same, depth)?;
+            match message.field(same[0].number) {
+                Some(field) => {
+                    self.out.raw(format_args!("\"{}\":", field.name))?;
+                    self.field(field, same, depth)?;
+                }
+                None => self.unknown_field(same)?,
+            }
         }
         Ok(())
+    }
+
+    /// Only the wire type is known. Bytes that are no text may be a message or a packed list.
+    fn unknown_field(&mut self, found: &[Occurrence<'_>]) -> Written {
+        let [open, close] = if found.len() > 1 { ["[", "]"] } else { ["", ""] };
+        self.out.raw(format_args!("\"[{}]\":{open}", found[0].number))?;
+        for (index, &Occurrence { wire_type, bytes, .. }) in found.iter().enumerate() {
+            let bytes = bytes.unwrap_or_default();
+            let is_text = |text: &str| !text.contains(char::is_control);
+            let (kind, open, close) = match wire_type {
+                WireType::Varint => (Type::Int64, "", ""),
+                WireType::ThirtyTwoBit => (Type::Fixed32, r#"{"fixed32":"#, "}"),
+                WireType::SixtyFourBit => (Type::Fixed64, r#"{"fixed64":"#, "}"),
+                WireType::LengthDelimited if str::from_utf8(bytes).is_ok_and(is_text) => (Type::String, "", ""),
+                _ => (Type::Bytes, r#"{"base64":"#, "}"),
+            };
+            self.out.raw(format_args!("{}{open}", if index > 0 { "," } else { "" }))?;
+            scalar::to_json(kind, bytes, &mut self.out)?;
+            self.out.raw(close)?;
+        }
+        self.out.raw(close)
     }
 
     fn field(&mut self, field: &Field, found: &[Occurrence<'_>], depth: usize) -> Written {
@@ -174,9 +206,8 @@ impl Decoder<'_> {
     fn any(&mut self, any: &Message, found: &[Occurrence<'_>], depth: usize) -> Written {
         let (urls, payloads) = first_and_second(found);
         let (url, payload) = (utf8(last(urls))?, last(payloads));
-        let Some(inner) =
-            self.types.find_by_url(url).filter(|inner| validate(self.types, inner, payload).is_ok())
-        else {
+        let fits = |inner: &&Message| validate(self.types, inner, payload, UnknownFields::Refused).is_ok();
+        let Some(inner) = self.types.find_by_url(url).filter(fits) else {
             return self.object(any, found, depth);
         };
         self.out.raw(r#"{"@type":"#)?;
@@ -194,7 +225,7 @@ impl Decoder<'_> {
 
 impl<'a> Occurrence<'a> {
     fn of(bytes: &'a [u8]) -> Self {
-        Self { number: 0, bytes: Some(bytes) }
+        Self { number: 0, wire_type: WireType::LengthDelimited, bytes: Some(bytes) }
     }
 }
 
@@ -206,9 +237,10 @@ fn last<'a>(found: &[Occurrence<'a>]) -> &'a [u8] {
     values(found).next_back().unwrap_or_default()
 }
 
-/// Separates the fields of a message that has only the numbers 1 and 2.
+/// Returns the fields with the numbers 1 and 2.
 fn first_and_second<'f, 'a>(found: &'f [Occurrence<'a>]) -> (&'f [Occurrence<'a>], &'f [Occurrence<'a>]) {
-    found.split_at(found.partition_point(|each| each.number == 1))
+    let known = &found[..found.partition_point(|each| each.number <= 2)];
+    known.split_at(known.partition_point(|each| each.number == 1))
 }
 
 /// Drops each member of a oneof that another member follows.
@@ -243,7 +275,7 @@ fn time(form: JsonForm, found: &[Occurrence<'_>]) -> Option<String> {
     if nanos.unsigned_abs() > NANOS_MAX {
         None
     } else if form == JsonForm::Timestamp {
-        (TIMESTAMP_SECONDS.contains(&seconds) && nanos >= 0).then(|| Timestamp { seconds, nanos }.to_string())
+        to_rfc_3339(i128::from(seconds) * SECOND_NANOS + i128::from(nanos)).filter(|_| nanos >= 0)
     } else {
         let has_one_sign = seconds.signum() * i64::from(nanos) >= 0;
         (seconds.unsigned_abs() <= DURATION_SECONDS_MAX && has_one_sign)

@@ -17,7 +17,7 @@ const OPTIONS_BYTES_MAX: usize = 64 << 10;
 /// The numbers of `name`, `dependency`, `public_dependency`, `weak_dependency` and `syntax`.
 const HEADER: [u32; 5] = [1, 3, 10, 11, 12];
 const SOURCE_CODE_INFO: u32 = 9;
-const UNINTERPRETED_OPTION: u32 = 999;
+pub(super) const UNINTERPRETED_OPTION: u32 = 999;
 
 /// Returns a descriptor without source positions, if it is safe to decode.
 pub(super) fn prepare(encoded: &[u8]) -> Result<Vec<u8>, SchemaError> {

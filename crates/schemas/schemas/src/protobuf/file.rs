@@ -5,6 +5,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use prost::Message;
 use prost_types::FileDescriptorProto;
 
+use super::map_positions::{self, Knowledge};
 use super::source::Source;
 use super::{built_in, descriptor, invalid};
 use crate::error::SchemaError;
@@ -18,11 +19,12 @@ pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// A descriptor without source positions, in two forms.
+/// A descriptor without source positions.
 pub(super) struct File {
     pub(super) decoded: FileDescriptorProto,
-    /// Only this form always has the custom options.
-    pub(super) encoded: Vec<u8>,
+    /// Set if the client has sent a descriptor. Only this form then has its custom options.
+    pub(super) encoded: Option<Vec<u8>>,
+    pub(super) map_positions: Knowledge,
 }
 
 impl File {
@@ -33,7 +35,8 @@ impl File {
             _ => {
                 let mut decoded = parse(text)?;
                 decoded.source_code_info = None;
-                Ok(Self { encoded: decoded.encode_to_vec(), decoded })
+                let map_positions = map_positions::restore(&mut decoded, text);
+                Ok(Self { decoded, encoded: None, map_positions })
             }
         }
     }
@@ -47,7 +50,7 @@ impl File {
             "editions" => return Err(invalid("the descriptor", NO_EDITIONS)),
             other => return Err(invalid("the descriptor", &format!("unknown syntax '{other}'"))),
         }
-        Ok(Self { decoded, encoded })
+        Ok(Self { decoded, encoded: Some(encoded), map_positions: Knowledge::Stated })
     }
 }
 

@@ -1,40 +1,137 @@
 //! How a record names its message: a count and that many indexes, all as zigzag varints.
 //!
 //! `[1, 0]` is the first message inside the file's second one. A count of zero stands for `[0]`.
+//!
+//! Serializers disagree on whether the entry types of maps count, and KafkaJS writes no indexes. A record can thus name
+//! several messages. Invariant: it is only read as one of them if it fits no other.
 
 use prost::encoding::encode_varint;
 
 use super::declarations::NESTING_MAX;
 use super::types::{Message, MessageId, Types};
-use super::validate::validate;
+use super::validate::{UnknownFields, validate};
 use super::wire::{Reader, from_zigzag, to_zigzag};
 use super::{misfit, start_of};
 use crate::error::RecordError;
 use crate::frame::Frame;
+use crate::schema::MapEntries;
 
-/// Messages that ambiguous indexes are tried with. Each try reads the payload.
-const CANDIDATES_MAX: usize = 8;
-/// Messages that an error suggests.
+/// Messages that a topic's validation tries. Each try reads the payload.
+const VALIDATED_CANDIDATES_MAX: usize = 8;
+/// Bytes that all tries read before a record is shown.
+const TRIED_BYTES_MAX: usize = 64 << 20;
+/// Messages that an error names.
 const SUGGESTIONS_MAX: usize = 10;
 
-/// Returns the message of a record, and its payload.
+const AMBIGUOUS_INDEX: &str = "Its index is ambiguous, because Java, Python and Go count the entries of maps, and \
+    JavaScript skips them: choose the decoder for its producer";
+const NO_INDEX: &str = "It is ambiguous, because it has no index, like the records of KafkaJS: the decoder for \
+    JavaScript, which skips maps, reads it as the first message";
+
+/// The messages that a record can mean.
+pub(super) struct Candidates<'t, 'p> {
+    types: &'t Types,
+    first: &'t Message,
+    others: Vec<&'t Message>,
+    payload: &'p [u8],
+}
+
+/// Returns the message of a record, and its payload. Fails if it is ambiguous.
 pub(super) fn read<'t, 'p>(
     types: &'t Types,
     frame: &Frame<'p>,
+    entries: Option<MapEntries>,
 ) -> Result<(&'t Message, &'p [u8]), RecordError> {
-    let mut reader = Reader(frame.header_rest.unwrap_or(frame.body));
-    let mut buffer = [0; NESTING_MAX];
-    let indexes = match frame.header_rest {
-        Some([]) => &buffer[..1],
-        _ => parse(&mut reader, &mut buffer)
-            .ok_or_else(|| misfit("the schema's id is not followed by the indexes of a Protobuf message"))?,
+    let tries = (TRIED_BYTES_MAX / frame.body.len().max(1)).max(VALIDATED_CANDIDATES_MAX);
+    let (candidates, chosen) = match Candidates::of_indexes(types, frame, entries, tries + 1) {
+        Ok(candidates) if candidates.others.is_empty() => return Ok((candidates.first, candidates.payload)),
+        Ok(candidates) => {
+            // If it fits none, the decoder names the field.
+            let chosen = candidates.only_fit(tries, AMBIGUOUS_INDEX)?.unwrap_or(candidates.first);
+            (candidates, chosen)
+        }
+        Err(error) => {
+            let candidates = Candidates::without_indexes(types, frame, entries).ok_or_else(|| error.clone())?;
+            let chosen = candidates.only_fit(tries, NO_INDEX)?.ok_or(error)?;
+            (candidates, chosen)
+        }
     };
-    let payload = if frame.header_rest.is_some() { frame.body } else { reader.0 };
-    let message =
-        types.top_level.get(indexes[0]).and_then(|&id| nested(types, &types[id], &indexes[1..], payload));
-    let message =
-        message.ok_or_else(|| misfit(format!("the schema has no message with the indexes {indexes:?}")))?;
-    Ok((message, payload))
+    Ok((chosen, candidates.payload))
+}
+
+impl<'t, 'p> Candidates<'t, 'p> {
+    /// Allocates nothing for a message at the top of its file.
+    pub(super) fn to_validate(types: &'t Types, frame: &Frame<'p>) -> Result<Self, RecordError> {
+        Self::of_indexes(types, frame, None, VALIDATED_CANDIDATES_MAX)
+    }
+
+    /// Succeeds if the payload fits any of them.
+    pub(super) fn validate(&self) -> Result<(), RecordError> {
+        validate(self.types, self.first, self.payload, UnknownFields::Refused).or_else(|error| {
+            let fits = self.others.iter().any(|other| self.fits(other, UnknownFields::Refused));
+            if fits { Ok(()) } else { Err(error) }
+        })
+    }
+
+    pub(super) fn messages(&self) -> impl Iterator<Item = &'t Message> {
+        [self.first].into_iter().chain(self.others.iter().copied())
+    }
+
+    fn of_indexes(
+        types: &'t Types,
+        frame: &Frame<'p>,
+        entries: Option<MapEntries>,
+        count_max: usize,
+    ) -> Result<Self, RecordError> {
+        let mut reader = Reader(frame.header_rest.unwrap_or(frame.body));
+        let mut buffer = [0; NESTING_MAX];
+        let indexes = match frame.header_rest {
+            Some([]) => &buffer[..1],
+            _ => parse(&mut reader, &mut buffer).ok_or_else(|| {
+                misfit("the schema's id is not followed by the indexes of a Protobuf message")
+            })?,
+        };
+        let payload = if frame.header_rest.is_some() { frame.body } else { reader.0 };
+        let unknown = || misfit(format!("the schema has no message with the indexes {indexes:?}"));
+        let outermost = &types[*types.top_level.get(indexes[0]).ok_or_else(unknown)?];
+        let mut candidates = Self { types, first: outermost, others: Vec::new(), payload };
+        for &index in &indexes[1..] {
+            let mut inner =
+                candidates.messages().flat_map(|outer| nested(outer, index, entries)).map(|id| &types[id]);
+            let first = inner.next().ok_or_else(unknown)?;
+            let others = inner.take(count_max - 1).collect();
+            candidates = Self { types, first, others, payload };
+        }
+        Ok(candidates)
+    }
+
+    /// KafkaJS writes the first message, unless its program names another.
+    fn without_indexes(types: &'t Types, frame: &Frame<'p>, entries: Option<MapEntries>) -> Option<Self> {
+        let (first, others) = types.top_level.split_first().filter(|_| frame.header_rest.is_none())?;
+        let others = others.iter().filter(|_| entries.is_none()).map(|&id| &types[id]).collect();
+        Some(Self { types, first: &types[*first], others, payload: frame.body })
+    }
+
+    /// A message that knows all fields of the payload goes before those that do not.
+    fn only_fit(&self, tries: usize, advice: &str) -> Result<Option<&'t Message>, RecordError> {
+        let is_too_much = self.others.len() >= tries;
+        for unknown in [UnknownFields::Refused, UnknownFields::Skipped] {
+            let fitting = self.messages().filter(|each| is_too_much || self.fits(each, unknown));
+            match fitting.take(SUGGESTIONS_MAX).collect::<Vec<_>>()[..] {
+                [] => {}
+                [only] => return Ok(Some(only)),
+                ref several => {
+                    let names: Vec<_> = several.iter().map(|message| &*message.name).collect();
+                    return Err(misfit(format!("it can be {}. {advice}", names.join(" or "))));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn fits(&self, message: &Message, unknown: UnknownFields) -> bool {
+        validate(self.types, message, self.payload, unknown).is_ok()
+    }
 }
 
 /// Writes the indexes of the message with this name, whose package is optional, or else those of the first.
@@ -47,7 +144,8 @@ pub(super) fn write<'t>(
     let name = name.unwrap_or(&types[first].name);
     let spellings = [name.trim_start_matches('.').to_owned(), format!("{}.{name}", types.package)];
     let mut known = spellings.iter().filter_map(|name| types.find(name));
-    let Some((id, indexes)) = known.find_map(|id| Some((id, indexes_of(types, &types.top_level, id)?))) else {
+    let Some((id, indexes)) = known.find_map(|id| Some((id, indexes_of(types, &types.top_level, None, id)?)))
+    else {
         let names: Vec<_> = types.top_level.iter().take(SUGGESTIONS_MAX).map(|&id| &*types[id].name).collect();
         return Err(misfit(format!(
             "the schema has no message '{}': try {}",
@@ -71,34 +169,34 @@ fn parse<'b>(reader: &mut Reader<'_>, zeros: &'b mut [usize]) -> Option<&'b [usi
     Some(&zeros[..count.max(1)])
 }
 
-/// Follows indexes into a message.
-///
-/// Python's and Go's serializers also count the entry types of the maps that precede a message, and JavaScript's does
-/// not. Beside maps, an index can thus be too high. It then means the nearest message that the payload fits.
-fn nested<'t>(types: &'t Types, outer: &'t Message, indexes: &[usize], payload: &[u8]) -> Option<&'t Message> {
-    let mut candidates = [outer; CANDIDATES_MAX];
-    let mut count = 1;
-    for &index in indexes {
-        let inner = candidates.into_iter().take(count).flat_map(|message| {
-            let end = message.nested.len().min(index.saturating_add(1));
-            message.nested.get(index.saturating_sub(message.map_count)..end).unwrap_or_default().iter().rev()
-        });
-        count = 0;
-        for &id in inner.take(CANDIDATES_MAX) {
-            candidates[count] = &types[id];
-            count += 1;
-        }
-    }
-    match &candidates[..count] {
-        [only] => Some(only),
-        all => all.iter().find(|each| validate(types, each, payload).is_ok()).or(all.first()).copied(),
-    }
+/// Returns the messages inside `outer` that an index can mean.
+fn nested(outer: &Message, index: usize, entries: Option<MapEntries>) -> impl Iterator<Item = MessageId> {
+    let counted = match (&outer.counted_indexes, entries) {
+        (_, Some(MapEntries::Skipped)) => 0..0,
+        (Some(indexes), _) => indexes.binary_search(&index).map_or(0..0, |found| found..found + 1),
+        // The user knows that maps precede the messages.
+        (None, Some(MapEntries::Counted)) => index.checked_sub(outer.map_count).map_or(0..0, |it| it..it + 1),
+        (None, None) => index.saturating_sub(outer.map_count)..index.min(outer.nested.len()),
+    };
+    let skipped = Some(index).filter(|_| entries != Some(MapEntries::Counted) && !counted.contains(&index));
+    skipped.into_iter().chain(counted.rev()).filter_map(|position| outer.nested.get(position).copied())
 }
 
-fn indexes_of(types: &Types, siblings: &[MessageId], wanted: MessageId) -> Option<Vec<usize>> {
-    siblings.iter().enumerate().find_map(|(index, &id)| {
-        let mut indexes = if id == wanted { Vec::new() } else { indexes_of(types, &types[id].nested, wanted)? };
-        indexes.insert(0, index);
+/// Counts as the readers of the schema's text do.
+fn indexes_of(
+    types: &Types,
+    siblings: &[MessageId],
+    counted: Option<&[usize]>,
+    wanted: MessageId,
+) -> Option<Vec<usize>> {
+    siblings.iter().enumerate().find_map(|(position, &id)| {
+        let Message { nested, counted_indexes, .. } = &types[id];
+        let mut indexes = if id == wanted {
+            Vec::new()
+        } else {
+            indexes_of(types, nested, counted_indexes.as_deref(), wanted)?
+        };
+        indexes.insert(0, counted.map_or(position, |indexes| indexes[position]));
         Some(indexes)
     })
 }

@@ -4,38 +4,68 @@ use std::collections::HashSet;
 
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, Value};
 
-use super::printer::TOO_LONG_TEXT;
+use super::built_in::CONFLUENT_OPTIONS;
+use super::printer::{Form, TOO_LONG_TEXT};
+use super::textual_options::TextualOptions;
 use crate::error::SchemaError;
 use crate::limits::SCHEMA_BYTES_MAX;
 
+/// Java's clients drop these when they print a generated class. They change no record.
+const DROPPED_BY_JAVA: [&str; 4] =
+    ["lazy", "unverified_lazy", "weak", "deprecated_legacy_json_field_conflicts"];
+
 /// Prints the options of one file.
-pub(super) struct OptionPrinter {
+pub(super) struct OptionPrinter<'a> {
+    form: Form,
+    textual: &'a TextualOptions,
     /// Names in inner scopes, which can hide a package of the same name.
     inner_names: HashSet<String>,
     /// A long name can repeat for each byte of a descriptor, so names are counted before they are printed.
     name_bytes: usize,
 }
 
-impl OptionPrinter {
-    pub(super) fn new(pool: &DescriptorPool) -> Self {
+impl<'u> OptionPrinter<'u> {
+    pub(super) fn new(pool: &DescriptorPool, textual: &'u TextualOptions, form: Form) -> Self {
         let packages = pool.file_descriptor_protos().flat_map(|file| file.package().split('.').skip(1));
         let messages = pool.all_messages().map(|message| message.name().to_owned());
-        Self { inner_names: packages.map(str::to_owned).chain(messages).collect(), name_bytes: 0 }
+        Self {
+            form,
+            textual,
+            inner_names: packages.map(str::to_owned).chain(messages).collect(),
+            name_bytes: 0,
+        }
     }
 
-    /// Returns each option as `name = value`. An option that no imported file declares has no name, and is left out.
-    pub(super) fn assignments(&mut self, options: &DynamicMessage) -> Result<Vec<String>, SchemaError> {
+    /// Returns each option of the declaration with the full name `owner`, as `name = value`. In a descriptor, an option
+    /// that no imported file declares has no name, and is left out.
+    pub(super) fn assignments(
+        &mut self,
+        owner: &str,
+        options: &DynamicMessage,
+    ) -> Result<Vec<String>, SchemaError> {
         let mut printed = Vec::new();
+        let is_meaning = self.form.is_meaning();
         // Compilers refuse `map_entry` in a text.
-        for (field, value) in options.fields().filter(|(field, _)| field.name() != "map_entry") {
+        let is_dropped = |name: &str| name == "map_entry" || (is_meaning && DROPPED_BY_JAVA.contains(&name));
+        for (field, value) in options.fields().filter(|(field, _)| !is_dropped(field.name())) {
             self.assign(&format!("{} = ", field.name()), &field.kind(), value, &mut printed)?;
         }
         for (extension, value) in options.extensions() {
+            if self.form == Form::MeaningWithoutCustomOptions
+                && extension.parent_file().name() != CONFLUENT_OPTIONS
+            {
+                continue;
+            }
             // Clients look for `(confluent.field_meta)` as it is usually written, so the dot is there only if needed.
             let name = extension.full_name();
             let is_clear = name.split_once('.').is_some_and(|(first, _)| !self.inner_names.contains(first));
-            let dot = if is_clear { "" } else { "." };
+            let dot = if is_clear && !is_meaning { "" } else { "." };
             self.assign(&format!("({dot}{name}) = "), &extension.kind(), value, &mut printed)?;
+        }
+        if is_meaning {
+            printed.extend(self.textual.values(owner));
+        } else {
+            printed.extend(self.textual.assignments(owner));
         }
         Ok(printed)
     }
@@ -82,6 +112,7 @@ impl OptionPrinter {
             Value::F32(value) => format!("{value:?}").to_ascii_lowercase(),
             Value::F64(value) => format!("{value:?}").to_ascii_lowercase(),
             Value::String(value) => quoted(value.as_bytes()),
+            Value::Bytes(value) if self.form.is_meaning() => quoted(as_java_reads(value).as_bytes()),
             Value::Bytes(value) => quoted(value),
         };
         printed.push(format!("{}{constant}", self.counted(prefix)?));
@@ -123,6 +154,14 @@ pub(super) fn quoted(bytes: &[u8]) -> String {
         literal.extend(chunk.invalid().iter().copied().map(octal));
     }
     literal + "\""
+}
+
+/// Java reads the escape of a byte as a character, and prints that in UTF-8.
+pub(super) fn as_java_reads(bytes: &[u8]) -> String {
+    let chunks = bytes.utf8_chunks();
+    chunks
+        .flat_map(|chunk| chunk.valid().chars().chain(chunk.invalid().iter().copied().map(char::from)))
+        .collect()
 }
 
 fn in_braces(fields: &[String]) -> String {

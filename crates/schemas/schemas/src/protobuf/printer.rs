@@ -1,10 +1,9 @@
-//! Prints a linked file as its canonical text.
+//! Prints a linked file in one of its [`Form`]s.
 //!
-//! The registry stores hashes of these texts, so the output for a schema must never change.
+//! The registry stores hashes of the canonical and the normalized text, so these must never change for a schema.
 //!
 //! Messages keep their order, because records name them by index. They stand before the fields, so that the entries
-//! that compilers generate for maps come last. An index then means the same to clients that count those entries and to
-//! clients that do not.
+//! that compilers generate for maps come last. An index then means the same to all readers of the text.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -17,6 +16,7 @@ use prost_types::{FieldDescriptorProto, FileDescriptorProto};
 
 use super::invalid;
 use super::linker::Linked;
+use super::map_positions::{PLACEHOLDER_SUFFIX, STATEMENT, up_to_last_message};
 use super::options::{OptionPrinter, quoted};
 use super::types::keyword;
 use crate::error::SchemaError;
@@ -28,42 +28,61 @@ pub(super) const TOO_LONG_TEXT: SchemaError =
 /// What `max` means in a range of field numbers.
 const FIELD_NUMBER_MAX: i32 = (1 << 29) - 1;
 
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Form {
+    Canonical,
+    /// Like `Canonical`, and states the positions of the entries of maps.
+    WithMapPositions,
+    Normalized,
+    /// Like `Normalized`, without all that a client's printer can drop or move. It is only compared, and never parsed.
+    Meaning,
+    /// What remains of the meaning when Confluent's registry stores a descriptor.
+    MeaningWithoutCustomOptions,
+    /// What remains of it when Java prints a generated class.
+    MeaningWithoutOneofOptions,
+}
+
 /// The order of everything but messages.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Order {
+enum Order {
     Declared,
     /// By number, or else by name.
     Sorted,
 }
 
-pub(super) fn print(linked: &Linked, order: Order) -> Result<String, SchemaError> {
+pub(super) fn print(linked: &Linked, form: Form) -> Result<String, SchemaError> {
     let file = &linked.file;
-    let options = OptionPrinter::new(file.parent_pool());
-    let mut printer = Printer { text: String::new(), depth: 0, syntax: file.syntax(), order, options };
+    let order = if form == Form::Normalized || form.is_meaning() { Order::Sorted } else { Order::Declared };
+    let options = OptionPrinter::new(file.parent_pool(), &linked.textual_options, form);
+    let mut printer = Printer { text: String::new(), depth: 0, syntax: file.syntax(), form, order, options };
     printer.header(&linked.header, file.package_name())?;
     printer.paragraph();
-    printer.option_statements(&file.options())?;
-    let mut scope = Scope::new(file.messages().collect(), Vec::new(), file.extensions().collect(), order);
+    printer.option_statements("", &file.options())?;
+    let mut scope = printer.new_scope(file.messages().collect(), Vec::new(), file.extensions().collect());
     printer.scope(&mut scope, file.enums().collect())?;
     for service in order.arrange(file.services().collect(), |each| (each.name().to_owned(), 0)) {
         printer.service(&service)?;
     }
-    Ok(format!("{}\n", printer.text.trim_end()))
+    let statement = if form == Form::WithMapPositions { format!("\n{STATEMENT}") } else { String::new() };
+    Ok(format!("{}\n{statement}", printer.text.trim_end()))
 }
 
 type Printed = Result<(), SchemaError>;
 
-struct Printer {
+struct Printer<'a> {
     text: String,
     depth: usize,
     syntax: Syntax,
+    form: Form,
     order: Order,
-    options: OptionPrinter,
+    options: OptionPrinter<'a>,
 }
 
 /// What is left to print of a file or a message.
 struct Scope {
     messages: VecDeque<MessageDescriptor>,
+    /// The names of the entries that `map<_, _>` generates. Those among `messages` get a placeholder.
+    entries: HashSet<String>,
     fields: VecDeque<FieldDescriptor>,
     extensions: VecDeque<ExtensionDescriptor>,
     /// The full names of the messages that fields declare as groups, with a leading dot.
@@ -76,6 +95,7 @@ struct Scope {
 
 /// What fields and extensions have in common.
 struct Member<'a> {
+    full_name: &'a str,
     declared: &'a FieldDescriptorProto,
     kind: Kind,
     map_entry: Option<MessageDescriptor>,
@@ -83,7 +103,7 @@ struct Member<'a> {
     options: DynamicMessage,
 }
 
-impl Printer {
+impl Printer<'_> {
     fn header(&mut self, header: &FileDescriptorProto, package: &str) -> Printed {
         self.line(&format!("syntax = \"{}\";", header.syntax.as_deref().unwrap_or("proto2")))?;
         if !package.is_empty() {
@@ -95,6 +115,8 @@ impl Printer {
             let modifier =
                 match (header.public_dependency.contains(&index), header.weak_dependency.contains(&index)) {
                     (true, _) => "public ",
+                    // Full names say what they bring. Java drops the weak ones.
+                    _ if self.form.is_meaning() => continue,
                     (false, true) => "weak ",
                     (false, false) => "",
                 };
@@ -114,7 +136,9 @@ impl Printer {
                 None => self.field(&field, scope)?,
                 Some(oneof) if printed_oneofs.insert(oneof.name().to_owned()) => {
                     self.open(&format!("oneof {}", oneof.name()))?;
-                    self.option_statements(&oneof.options())?;
+                    if self.form != Form::MeaningWithoutOneofOptions {
+                        self.option_statements(oneof.full_name(), &oneof.options())?;
+                    }
                     for member in scope.order.arrange(oneof.fields().collect(), |each| by_number(each.number()))
                     {
                         self.field(&member, scope)?;
@@ -140,6 +164,9 @@ impl Printer {
             } else if scope.extension_groups.contains(&name) {
                 let extension = scope.extensions.pop_front().ok_or_else(|| misplaced(&message))?;
                 self.extension(&extension, scope)?;
+            } else if scope.entries.contains(message.name()) {
+                scope.messages.pop_front();
+                self.line(&format!("message {}{PLACEHOLDER_SUFFIX} {{}}", message.name()))?;
             } else {
                 scope.messages.pop_front();
                 self.message(&format!("message {}", message.name()), &message)?;
@@ -151,11 +178,17 @@ impl Printer {
     fn message(&mut self, heading: &str, message: &MessageDescriptor) -> Printed {
         let declared = message.descriptor_proto();
         self.open(heading)?;
-        self.option_statements(&message.options())?;
+        self.option_statements(message.full_name(), &message.options())?;
         let fields =
             declared.field.iter().filter_map(|field| message.get_field_by_name(field.name())).collect();
         let extensions = message.child_extensions().collect();
-        let mut scope = Scope::new(message.child_messages().collect(), fields, extensions, self.order);
+        let mut scope = self.new_scope(message.child_messages().collect(), fields, extensions);
+        if self.form == Form::WithMapPositions {
+            let placed = up_to_last_message(message);
+            let later = message.child_messages().skip(placed.len());
+            scope.messages =
+                placed.into_iter().chain(later.filter(|it| !scope.entries.contains(it.name()))).collect();
+        }
         self.scope(&mut scope, message.child_enums().collect())?;
         let ranges = declared.reserved_range.iter().map(|range| (range.start(), range.end().saturating_sub(1)));
         self.reserved(ranges.collect(), FIELD_NUMBER_MAX, &declared.reserved_name)?;
@@ -168,6 +201,7 @@ impl Printer {
 
     fn field(&mut self, field: &FieldDescriptor, scope: &mut Scope) -> Printed {
         let member = Member {
+            full_name: field.full_name(),
             declared: field.field_descriptor_proto(),
             kind: field.kind(),
             map_entry: generated_entry(field),
@@ -179,6 +213,7 @@ impl Printer {
 
     fn extension(&mut self, extension: &ExtensionDescriptor, scope: &mut Scope) -> Printed {
         let member = Member {
+            full_name: extension.full_name(),
             declared: extension.field_descriptor_proto(),
             kind: extension.kind(),
             map_entry: None,
@@ -191,7 +226,7 @@ impl Printer {
     }
 
     fn member(&mut self, member: Member<'_>, scope: &mut Scope) -> Printed {
-        let Member { declared, kind, map_entry, default, options } = member;
+        let Member { full_name, declared, kind, map_entry, default, options } = member;
         let name = declared.name();
         let mut settings = Vec::new();
         if declared.default_value.is_some() {
@@ -200,7 +235,7 @@ impl Printer {
         if declared.extendee.is_none() && declared.json_name() != camel_case(name) {
             settings.push(format!("json_name = {}", quoted(declared.json_name().as_bytes())));
         }
-        settings.extend(self.options.assignments(&options)?);
+        settings.extend(self.options.assignments(full_name, &options)?);
         drop(options);
         let ending = format!("= {}{}", declared.number(), in_brackets(&settings));
         let label = match declared.label() {
@@ -217,7 +252,13 @@ impl Printer {
                 self.line(&format!("map<{key}, {value}> {name} {ending};"))
             }
             (None, Kind::Message(group)) if declared.r#type() == Type::Group => {
-                scope.messages.pop_front().filter(|next| *next == group).ok_or_else(|| misplaced(&group))?;
+                if !self.form.is_meaning() {
+                    scope
+                        .messages
+                        .pop_front()
+                        .filter(|next| *next == group)
+                        .ok_or_else(|| misplaced(&group))?;
+                }
                 self.message(&format!("{label}group {} {ending}", group.name()), &group)
             }
             (None, _) => self.line(&format!("{label}{} {name} {ending};", type_name(declared))),
@@ -227,14 +268,14 @@ impl Printer {
     fn enumeration(&mut self, enumeration: &EnumDescriptor) -> Printed {
         let declared = enumeration.enum_descriptor_proto();
         self.open(&format!("enum {}", enumeration.name()))?;
-        self.option_statements(&enumeration.options())?;
+        self.option_statements(enumeration.full_name(), &enumeration.options())?;
         let mut values = declared.value.iter().filter_map(|value| enumeration.get_value_by_name(value.name()));
         // The first value is the default, so it stays first.
         let default = values.next();
         for value in
             default.into_iter().chain(self.order.arrange(values.collect(), |each| by_number(each.number())))
         {
-            let options = in_brackets(&self.options.assignments(&value.options())?);
+            let options = in_brackets(&self.options.assignments(value.full_name(), &value.options())?);
             self.line(&format!("{} = {}{options};", value.name(), value.number()))?;
         }
         let ranges = declared.reserved_range.iter().map(|range| (range.start(), range.end()));
@@ -244,7 +285,7 @@ impl Printer {
 
     fn service(&mut self, service: &ServiceDescriptor) -> Printed {
         self.open(&format!("service {}", service.name()))?;
-        self.option_statements(&service.options())?;
+        self.option_statements(service.full_name(), &service.options())?;
         for method in self.order.arrange(service.methods().collect(), |each| (each.name().to_owned(), 0)) {
             let [input, output] = [
                 (method.is_client_streaming(), method.input()),
@@ -255,11 +296,14 @@ impl Printer {
             });
             let heading = format!("rpc {}({input}) returns ({output})", method.name());
             let options = method.options();
-            if options.fields().count() + options.extensions().count() == 0 {
+            let assignments = self.options.assignments(method.full_name(), &options)?;
+            let has_braces =
+                !self.form.is_meaning() && options.fields().count() + options.extensions().count() > 0;
+            if assignments.is_empty() && !has_braces {
                 self.line(&format!("{heading};"))?;
             } else {
                 self.open(&heading)?;
-                self.option_statements(&options)?;
+                assignments.iter().try_for_each(|each| self.line(&format!("option {each};")))?;
                 self.close()?;
             }
         }
@@ -282,8 +326,11 @@ impl Printer {
         })
     }
 
-    fn option_statements(&mut self, options: &DynamicMessage) -> Printed {
-        self.options.assignments(options)?.iter().try_for_each(|each| self.line(&format!("option {each};")))
+    fn option_statements(&mut self, owner: &str, options: &DynamicMessage) -> Printed {
+        self.options
+            .assignments(owner, options)?
+            .iter()
+            .try_for_each(|each| self.line(&format!("option {each};")))
     }
 
     fn open(&mut self, heading: &str) -> Printed {
@@ -309,15 +356,13 @@ impl Printer {
         self.text.extend(std::iter::repeat_n("  ", self.depth).chain([line, "\n"]));
         if self.text.len() > SCHEMA_BYTES_MAX { Err(TOO_LONG_TEXT) } else { Ok(()) }
     }
-}
 
-impl Scope {
-    fn new(
-        messages: Vec<MessageDescriptor>,
+    fn new_scope(
+        &self,
+        mut messages: Vec<MessageDescriptor>,
         fields: Vec<FieldDescriptor>,
         extensions: Vec<ExtensionDescriptor>,
-        order: Order,
-    ) -> Self {
+    ) -> Scope {
         let group = |field: &FieldDescriptorProto| {
             (field.r#type() == Type::Group).then(|| field.type_name().to_owned())
         };
@@ -327,19 +372,31 @@ impl Scope {
             extensions.iter().filter_map(|each| group(each.field_descriptor_proto())).collect();
         let entries: HashSet<_> =
             fields.iter().filter_map(generated_entry).map(|each| each.name().to_owned()).collect();
-        let order =
-            if field_groups.is_empty() && extension_groups.is_empty() { order } else { Order::Declared };
+        let has_groups = !field_groups.is_empty() || !extension_groups.is_empty();
+        let order = if has_groups && !self.form.is_meaning() { Order::Declared } else { self.order };
+        if self.form.is_meaning() {
+            // Java prints groups after all other fields.
+            let is_group = |name: String| field_groups.contains(&name) || extension_groups.contains(&name);
+            messages.retain(|message| !is_group(format!(".{}", message.full_name())));
+        }
         let by_target = |each: &ExtensionDescriptor| {
             (each.containing_message().full_name().to_owned(), each.number().into())
         };
-        Self {
+        Scope {
             messages: messages.into_iter().filter(|message| !entries.contains(message.name())).collect(),
+            entries,
             fields: order.arrange(fields, |each| by_number(each.number())).into(),
             extensions: order.arrange(extensions, by_target).into(),
             field_groups,
             extension_groups,
             order,
         }
+    }
+}
+
+impl Form {
+    pub(super) fn is_meaning(self) -> bool {
+        !matches!(self, Self::Canonical | Self::WithMapPositions | Self::Normalized)
     }
 }
 

@@ -25,8 +25,10 @@ pub(super) struct Source {
     depth: usize,
     /// The dots in the current name.
     dots: usize,
-    /// The ranges so far, while the current statement is `extensions`.
-    extension_ranges: usize,
+    /// Whether the current statement is `extensions`.
+    is_in_ranges: bool,
+    /// Where its options start in `text`, and the depth outside of them.
+    range_options: Option<(usize, usize)>,
 }
 
 impl Source {
@@ -66,9 +68,10 @@ impl Source {
         let mut is_escaped = false;
         for (index, byte) in rest.bytes().enumerate() {
             match byte {
-                b'\n' | 0 => break,
-                0x80.. if is_escaped => return Err(self.error("invalid string escape")),
-                0x80.. => self.text.extend(byte.escape_ascii().map(char::from)),
+                b'\n' => break,
+                0 | 0x80.. if is_escaped => return Err(self.error("invalid string escape")),
+                // Java prints `\0` as that character.
+                0 | 0x80.. => self.text.extend(byte.escape_ascii().map(char::from)),
                 _ => self.text.push(char::from(byte)),
             }
             if is_escaped {
@@ -88,7 +91,7 @@ impl Source {
         let word = rest.split(|each| !(is_in_word(each) || is_number && each == '.')).next().unwrap_or(rest);
         match word {
             "edition" if self.tokens == 0 => return Err(self.error(NO_EDITIONS)),
-            "extensions" => self.extension_ranges = 1,
+            "extensions" => self.is_in_ranges = true,
             _ if word.len() > NAME_BYTES_MAX => return Err(TOO_LONG_NAME),
             _ => {}
         }
@@ -115,16 +118,16 @@ impl Source {
             '(' | ')' => self.dots,
             _ => 0,
         };
-        self.extension_ranges = match (symbol, self.extension_ranges) {
-            // The parser would copy the options for each range.
-            ('[', 2..) => {
-                return Err(self.error("give each extension range with options a statement of its own"));
-            }
-            (',', ranges @ 1..) => ranges + 1,
-            ('-', ranges) => ranges,
-            _ => 0,
-        };
+        if symbol == '[' && self.is_in_ranges && !self.text.trim_end().ends_with("extensions") {
+            self.range_options.get_or_insert((self.text.len(), self.depth - 1));
+        }
+        self.is_in_ranges &= [',', '-'].contains(&symbol);
         self.text.push(symbol);
+        // No text keeps the options of a range. The parser would refuse some, and copy others for each range.
+        if let Some((start, _)) = self.range_options.take_if(|(_, depth)| *depth == self.depth) {
+            let options = self.text.split_off(start);
+            self.blank(&options);
+        }
         if let Some(name) = rest.strip_prefix("(confluent.")
             && name.split(|each| !is_in_word(each)).next().is_some_and(|name| name.ends_with("_meta"))
         {

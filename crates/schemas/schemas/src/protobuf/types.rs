@@ -21,7 +21,7 @@ const TYPE_BYTES: usize = 640;
 
 pub(super) struct Types {
     pub(super) package: Box<str>,
-    /// The outermost messages of the schema's own file.
+    /// The outermost messages of the file that the indexes of a record refer to.
     pub(super) top_level: Box<[MessageId]>,
     messages: Box<[Message]>,
     enums: Box<[Enum]>,
@@ -48,6 +48,8 @@ pub(super) struct Message {
     pub(super) never_unset: Box<[u32]>,
     /// The messages declared inside, without the entries of maps.
     pub(super) nested: Box<[MessageId]>,
+    /// The index of each of `nested` if the entries of maps count. `None` if their positions are unknown.
+    pub(super) counted_indexes: Option<Box<[usize]>>,
     pub(super) map_count: usize,
     pub(super) form: JsonForm,
     /// By name and by JSON name.
@@ -108,13 +110,15 @@ pub(super) struct Enum {
 }
 
 impl Types {
-    pub(super) fn new(file: &FileDescriptor) -> Result<Self, SchemaError> {
+    /// The file's package and outermost messages are those that records can name.
+    pub(super) fn new(file: &FileDescriptor, has_map_positions: bool) -> Result<Self, SchemaError> {
         let pool = file.parent_pool();
         let ids = Ids {
             messages: pool.all_messages().map(|each| each.full_name().into()).zip(0..).collect(),
             enums: pool.all_enums().map(|each| each.full_name().into()).zip(0..).collect(),
         };
-        let messages: Box<[_]> = pool.all_messages().map(|each| Message::new(&each, &ids)).collect();
+        let messages: Box<[_]> =
+            pool.all_messages().map(|each| Message::new(&each, &ids, has_map_positions)).collect();
         if messages.iter().any(|message| message.required.len() > REQUIRED_FIELDS_MAX) {
             return Err(SchemaError::TooLarge {
                 what: "required fields in one message",
@@ -192,7 +196,7 @@ impl Message {
         self.field_positions.get(name).map(|&position| &self.fields[position])
     }
 
-    fn new(message: &MessageDescriptor, ids: &Ids) -> Self {
+    fn new(message: &MessageDescriptor, ids: &Ids, has_map_positions: bool) -> Self {
         let own = message.fields().map(|field| {
             let label = match field.cardinality() {
                 Cardinality::Repeated if field.is_map() && !field.is_group() => Label::Map,
@@ -223,13 +227,14 @@ impl Message {
         let json_names = fields.iter().zip(0..).filter_map(|(field, position)| {
             Some((message.get_field(field.number)?.json_name().into(), position))
         });
-        let declared = message.child_messages().filter(|each| !each.is_map_entry());
+        let declared = || message.child_messages().enumerate().filter(|(_, each)| !each.is_map_entry());
         Self {
             name: message.full_name().into(),
             oneofs: message.oneofs().map(|oneof| oneof.name().into()).collect(),
             required: numbers(|field| field.label == Label::Required),
             never_unset: numbers(|field| field.label == Label::Implicit || field.is_repeated()),
-            nested: declared.map(|each| ids.message(&each)).collect(),
+            nested: declared().map(|(_, each)| ids.message(&each)).collect(),
+            counted_indexes: has_map_positions.then(|| declared().map(|(index, _)| index).collect()),
             map_count: message.child_messages().filter(MessageDescriptor::is_map_entry).count(),
             form: JsonForm::of(message),
             field_positions: json_names.chain(fields.iter().map(|field| field.name.clone()).zip(0..)).collect(),

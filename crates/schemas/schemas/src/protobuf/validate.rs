@@ -1,7 +1,7 @@
 //! Checks a payload in one pass. Only an error allocates.
 //!
-//! Unlike a consumer, the check refuses unknown fields: a record names the schema that wrote it, and almost any message
-//! would fit almost any schema otherwise.
+//! Unlike a consumer, a topic's check refuses unknown fields: a record names the schema that wrote it, and almost any
+//! message would fit almost any schema otherwise.
 
 use prost::encoding::WireType;
 use prost_types::field_descriptor_proto::Type;
@@ -11,13 +11,31 @@ use super::wire::{Reader, WireError, deeper};
 use super::{below, misfit};
 use crate::error::RecordError;
 
-pub(super) fn validate(types: &Types, message: &Message, payload: &[u8]) -> Result<(), RecordError> {
-    fields(types, message, &mut Reader(payload), None, 1)
+/// What becomes of a field that the schema lacks, and of a value that an enum of proto2 lacks.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum UnknownFields {
+    Refused,
+    Skipped,
+}
+
+#[derive(Clone, Copy)]
+struct Rules<'t> {
+    types: &'t Types,
+    unknown: UnknownFields,
+}
+
+pub(super) fn validate(
+    types: &Types,
+    message: &Message,
+    payload: &[u8],
+    unknown: UnknownFields,
+) -> Result<(), RecordError> {
+    fields(Rules { types, unknown }, message, &mut Reader(payload), None, 1)
 }
 
 /// Reads fields up to the end of the group with this number, or else up to the end of the data.
 fn fields(
-    types: &Types,
+    rules: Rules<'_>,
     message: &Message,
     reader: &mut Reader<'_>,
     group: Option<u32>,
@@ -35,9 +53,13 @@ fn fields(
             return Err(WireError::StrayGroupEnd.into());
         }
         let Some(field) = message.field(number) else {
-            return Err(misfit(format!("{} has no field with the number {number}", message.name)));
+            if rules.unknown == UnknownFields::Refused {
+                return Err(misfit(format!("{} has no field with the number {number}", message.name)));
+            }
+            reader.value(wire_type)?;
+            continue;
         };
-        tagged(types, field, wire_type, reader, depth)
+        tagged(rules, field, wire_type, reader, depth)
             .map_err(|error| below(&step(field, start.until(before)), error))?;
         if field.label == Label::Required
             && let Ok(bit) = message.required.binary_search(&number)
@@ -51,36 +73,38 @@ fn fields(
 
 /// Reads all that follows one tag.
 fn tagged(
-    types: &Types,
+    rules: Rules<'_>,
     field: &Field,
     wire_type: WireType,
     reader: &mut Reader<'_>,
     depth: usize,
 ) -> Result<(), RecordError> {
     if wire_type == field.wire_type {
-        return value(types, field, reader, depth);
+        return value(rules, field, reader, depth);
     }
     if wire_type != WireType::LengthDelimited || !field.is_repeated() || !field.is_number() {
-        let (name, expected, found) = (types.type_name(field), describe(field.wire_type), describe(wire_type));
+        let (name, expected, found) =
+            (rules.types.type_name(field), describe(field.wire_type), describe(wire_type));
         return Err(misfit(format!("{name} has the wire type {expected}, but the record has {found}")));
     }
     let mut packed = Reader(reader.value(wire_type)?);
     while !packed.is_empty() {
-        value(types, field, &mut packed, depth)?;
+        value(rules, field, &mut packed, depth)?;
     }
     Ok(())
 }
 
-fn value(types: &Types, field: &Field, reader: &mut Reader<'_>, depth: usize) -> Result<(), RecordError> {
+fn value(rules: Rules<'_>, field: &Field, reader: &mut Reader<'_>, depth: usize) -> Result<(), RecordError> {
+    let Rules { types, unknown } = rules;
     match field.kind {
         Kind::Message(id) if field.wire_type == WireType::StartGroup => {
-            fields(types, &types[id], reader, Some(field.number), deeper(depth)?)
+            fields(rules, &types[id], reader, Some(field.number), deeper(depth)?)
         }
         Kind::Message(id) => {
-            fields(types, &types[id], &mut Reader(reader.value(field.wire_type)?), None, deeper(depth)?)
+            fields(rules, &types[id], &mut Reader(reader.value(field.wire_type)?), None, deeper(depth)?)
         }
         Kind::Enum(id) => match reader.varint()? as i32 {
-            number if types[id].allows(number) => Ok(()),
+            number if types[id].allows(number) || unknown == UnknownFields::Skipped => Ok(()),
             number => Err(misfit(format!("{} has no value {number}", types[id].name))),
         },
         Kind::Scalar(Type::String) => utf8(reader.value(field.wire_type)?).map(drop),

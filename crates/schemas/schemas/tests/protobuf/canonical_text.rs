@@ -82,6 +82,30 @@ fn confluents_options_work_without_their_import_and_in_its_packages() {
 }
 
 #[test]
+fn options_without_a_declaration_are_kept_as_text() {
+    let schema = parse(
+        r#"import 'gogo.proto'; import 'gogo.proto'; option php_generic_services = true;
+           message A {
+             optional bytes a = 1 [(gogo.nullable) = false, deprecated = true, (rule).bytes = { in: ['\0', 'ü'] min: -1.0 [a.b]: 1 }];
+             extensions 10, 20 to 30 [verification = UNVERIFIED];
+           }
+           service S { rpc Get(A) returns (A) { option (http).get = "/a"; } }"#,
+    );
+    let text = schema.canonical_text();
+    for kept in [
+        "import \"gogo.proto\";\n\noption php_generic_services = true;",
+        r#"[deprecated = true, (gogo.nullable) = false, (rule).bytes = { in: ["\000", "ü"] min: -1.0 [a.b]: 1 }]"#,
+        "extensions 10;\n  extensions 20 to 30;",
+        r#"option (http).get = "/a";"#,
+    ] {
+        assert!(text.contains(kept), "{text}");
+    }
+    assert_eq!(parse(&text).canonical_text(), text);
+    assert!(descriptor(&schema).dependency.is_empty(), "a client could not load the missing file");
+    assert!(refusal("message A { optional A a = 1 [deprecated = 7]; }").contains("deprecated"));
+}
+
+#[test]
 fn only_public_imports_are_visible_through_other_files() {
     let text = "import 'c'; message M { optional A a = 1; }";
     let schema =
@@ -98,7 +122,7 @@ fn a_refusal_names_the_place_and_the_reason() {
         ("/* ü\n */ message A { optional int32 a = ; }", "line 2, column 36: expected an integer"),
         ("message A {\n  optional B b = 1; }", "line 2, column 12: name 'B' is not defined"),
         ("message A {", "the end of the text: expected"),
-        ("import 'Cargo.toml';", "'Cargo.toml' is not defined: register it"),
+        ("import 'Cargo.toml'; message A { optional B b = 1; }", "'Cargo.toml' is not defined: register it"),
         (" ", "line 1, column 2: the schema is empty"),
         ("AAAA", "the text: it is neither a .proto file nor a descriptor in base64"),
         ("message A { reserved 1 to 5, 5; }", "A: two of its ranges contain the number 5"),

@@ -35,7 +35,6 @@ fn a_schema_beyond_a_limit_is_refused_with_that_limit() {
         ),
         (format!("message {} {{}}", "A".repeat(100_000)), "bytes in a full name"),
         ("?".repeat(200_000), "words and symbols"),
-        ("message A { extensions 1, 2 to 3 [(a) = 1]; }".to_owned(), "a statement of its own"),
         (
             format!("message A {{ {} }}", numbered(1025, |n| format!("required bool f{n} = {n};"))),
             "required fields",

@@ -1,9 +1,9 @@
 //! Records are checked, shown as JSON, and written from JSON.
 
-use highwater_schemas::{Frame, Schema, SchemaId};
+use highwater_schemas::Schema;
 
 use super::canonical_text::golden;
-use super::{decode, delimited, encode, frame, parse, proto3, validate};
+use super::{decode, delimited, encode, parse, proto3, validate};
 
 fn order() -> Schema {
     proto3(
@@ -106,7 +106,6 @@ fn an_invalid_payload_is_refused_with_its_field() {
         ),
         (second_item(&delimited(1, b"M\xfc")), "$.items[1].name: the string is not UTF-8 at byte 1"),
         (second_item(&[0x0a, 5, 0]), "$.items[1].name: the data ends in the middle of a value"),
-        (second_item(&[0x18, 1]), "$.items[1]: shop.Item has no field with the number 3"),
         (delimited(5, &[0; 5]), "$.weights: the data ends in the middle of a value"),
         ([&[0x08][..], &[0xff; 10]].concat(), "$.order_id: a varint has more than 64 bits"),
         (vec![0x08, 1, 0], "$: 0 is not the tag of a field, so this is not a Protobuf message"),
@@ -137,26 +136,25 @@ fn invalid_json_is_refused_with_its_field() {
 }
 
 #[test]
-fn indexes_name_a_message_in_the_prefix_or_in_a_header() {
-    let schema = proto3("package p; message A {} message B { message C { bool c = 1; } }");
-    let record = schema.encode(SchemaId(1), r#"{"c":true}"#, Some("B.C")).unwrap();
-    assert_eq!(record, [0, 0, 0, 0, 1, 4, 2, 0, 8, 1]);
-    for frame in [frame(&record), Frame::parse(&record[8..], Some(&record[..8])).unwrap()] {
-        assert_eq!(schema.record_name(&frame).unwrap(), "p.B.C");
-        assert_eq!(schema.decode(&frame).unwrap(), r#"{"c":true}"#);
-    }
-    let unknown = schema.validate(&frame(&[0, 0, 0, 0, 1, 2, 4])).unwrap_err();
-    assert_eq!(unknown.reason, "the schema has no message with the indexes [2]");
-    assert!(schema.validate(&frame(&record[..5])).is_err());
-    let misspelt = schema.encode(SchemaId(1), "{}", Some("D")).unwrap_err();
-    assert_eq!(misspelt.reason, "the schema has no message 'D': try p.A, p.B");
-}
-
-#[test]
-fn an_index_may_count_the_entries_of_maps() {
-    let schema =
-        proto3("message M { map<bool, bool> m = 1; message A { bool a = 1; } message B { bool b = 2; } }");
-    for (index, tag, name) in [(0, 0x08, "M.A"), (1, 0x08, "M.A"), (1, 0x10, "M.B"), (2, 0x10, "M.B")] {
-        assert_eq!(schema.record_name(&frame(&[0, 0, 0, 0, 1, 4, 0, 2 * index, tag, 1])).unwrap(), name);
-    }
+fn fields_that_the_schema_lacks_are_shown_by_number_and_fail_validation() {
+    let schema = proto3(
+        "import 'google/protobuf/wrappers.proto';
+         message M { int32 a = 1; google.protobuf.BoolValue b = 3; map<bool, bool> m = 4; }",
+    );
+    let payload = [
+        vec![0x10, 7, 0x08, 42, 0x10, 8, 0x2d, 1, 0, 0, 0],
+        delimited(3, &[0x10, 1]),
+        delimited(4, &[0x08, 1, 0x18, 1]),
+        delimited(6, b"text"),
+        delimited(7, &[0x08, 1]),
+    ]
+    .concat();
+    assert_eq!(
+        decode(&schema, &payload).unwrap(),
+        concat!(
+            r#"{"a":42,"[2]":[7,8],"b":{"value":false,"[2]":1},"m":{"true":false},"[5]":{"fixed32":1},"#,
+            r#""[6]":"text","[7]":{"base64":"CAE="}}"#
+        )
+    );
+    assert_eq!(validate(&schema, &payload).unwrap_err(), "$: M has no field with the number 2");
 }

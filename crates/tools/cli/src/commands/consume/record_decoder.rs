@@ -97,7 +97,7 @@ impl RecordDecoder {
             Some(Ok(frame)) => frame,
         };
         let reason = match self.cache.get(&frame.schema) {
-            Some(Ok(RegisteredSchema { id, schema })) => match schema.decode(&frame) {
+            Some(Ok(RegisteredSchema { id, schema })) => match schema.decode(&frame, Default::default()) {
                 Ok(json) => return Decoded::Json { id: *id, json },
                 Err(error) => format!("it does not fit schema {id}: {error}"),
             },
