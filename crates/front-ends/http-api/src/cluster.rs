@@ -36,8 +36,9 @@ pub(crate) async fn rights(
     caller: &Caller,
     request: v1::GetRightsRequest,
 ) -> Result<v1::ClientRights, Failure> {
-    let v1::GetRightsRequest { topic, group, transactional_id, mut topics, topic_actions } = request;
-    let actions_on = |topic: &str| caller.rights.allowed_actions(topic, &group, &transactional_id);
+    let v1::GetRightsRequest { topic, group, transactional_id, mut topics, topic_actions, subject } = request;
+    let actions_on =
+        |topic: &str| caller.rights.allowed_actions(topic, &group, &transactional_id, subject.as_deref());
     topics.retain(|topic| {
         let allowed = actions_on(topic);
         topic_actions.iter().all(|action| allowed.contains(&action.as_str()))

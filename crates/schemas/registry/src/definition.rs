@@ -8,6 +8,7 @@ use ring::digest::{Context, SHA256};
 use serde_json::Value;
 use uuid::Uuid;
 
+use crate::likeness::LazyLikeness;
 use crate::subject::VersionKey;
 
 /// A schema as clients send and get it.
@@ -37,6 +38,7 @@ pub(crate) struct StoredSchema {
     pub(crate) forms: Forms,
     /// Covers the canonical form, the metadata, the rules, and the ids behind the references.
     pub(crate) meaning: Digest,
+    pub(crate) likeness: LazyLikeness,
 }
 
 /// Each covers the format, a form of the text, and the references.
@@ -73,6 +75,15 @@ impl Definition {
         self.references.iter().gather()
     }
 
+    /// Returns whether a client that sends this can mean `stored`. Some clients list the built-in files, and others do
+    /// not. A generated Avro class contains all that its schema refers to.
+    pub(crate) fn has_references_of(&self, stored: &Self) -> bool {
+        let is_needed = |reference: &&Reference| !self.format.has_built_in(&reference.name);
+        let [own, others] = [self, stored].map(|each| each.distinct_references().into_iter().filter(is_needed));
+        self.format == stored.format
+            && (own.eq(others) || (self.format == Format::Avro && self.references.is_empty()))
+    }
+
     /// See [`Forms`].
     pub(crate) fn digest_with(&self, text: &str) -> Digest {
         let mut hash = Hash::new();
@@ -102,6 +113,19 @@ impl Definition {
 }
 
 impl Digest {
+    pub(crate) fn of(text: &str) -> Self {
+        let mut hash = Hash::new();
+        hash.add(text);
+        hash.finish()
+    }
+
+    pub(crate) fn and(self, other: Self) -> Self {
+        let mut hash = Hash::new();
+        hash.add(self.0);
+        hash.add(other.0);
+        hash.finish()
+    }
+
     /// A GUID that follows from the meaning cannot get another one, even if a restore has lost it.
     pub(crate) fn guid(self) -> Uuid {
         uuid::Builder::from_custom_bytes(*self.0.first_chunk().expect("a digest is longer than a UUID"))

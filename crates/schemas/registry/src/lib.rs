@@ -6,11 +6,12 @@
 //! ```
 //!
 //! The registry has no leader of its own: any node decides on its newest catalog, and the order of the topic settles who
-//! was first. docs/internals/schemas.md has the rules SR1 to SR7.
+//! was first. docs/internals/schemas.md has the rules SR1 to SR9.
 
 mod catalog;
 mod decide;
 mod definition;
+mod likeness;
 mod log;
 mod parsed_schemas;
 mod registry;
@@ -19,6 +20,7 @@ mod session;
 mod settings;
 mod subject;
 mod validation;
+mod version_property;
 mod wire;
 
 pub use registry::{Registry, RegistryMemory};

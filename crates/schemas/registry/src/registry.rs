@@ -8,7 +8,7 @@ use highwater_broker::{Broker, BrokerError, SchemaChecks};
 use highwater_gateway::access::Rights;
 use highwater_gateway::compute::{ComputeThreads, Effort};
 use highwater_gateway::forward::Forwarding;
-use highwater_schemas::{Schema, SchemaId, SchemaRef};
+use highwater_schemas::{Part, Schema, SchemaId, SchemaRef};
 use highwater_types::{ErrorCode, wording};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
@@ -111,6 +111,11 @@ impl Registry {
         })
     }
 
+    /// Returns whether each subject of a schema that this node knows is named like one for values.
+    pub fn is_only_for_values(&self, id: SchemaId) -> bool {
+        self.0.log.catalog().uses(id).all(|version| Part::Value.has_subject(version.key.subject.as_str()))
+    }
+
     /// Needs the leader only to be sure that a schema is unknown, or has no subject that the sender may read.
     pub(crate) async fn stored(
         &self,
@@ -208,6 +213,8 @@ impl Registry {
         decide: &Decide<T>,
     ) -> Result<(T, Vec<Change>), BrokerError> {
         let mut draft = Draft::new(catalog.clone(), &self.0.parsed, numbering);
+        draft.keeps_map_positions =
+            self.0.broker.topics().schemas_topic().is_some_and(|it| it.keeps_map_positions);
         let answer = decide(&mut draft)?;
         if draft.catalog().memory_bytes() > catalog.memory_bytes().max(self.0.stored_bytes_max) {
             return Err(refused(format!(

@@ -20,6 +20,7 @@ use uuid::Uuid;
 use self::messages::Kind;
 use crate::catalog::{Change, Deletion, Entry, Nonce, Revision, Status};
 use crate::definition::{Definition, Digest, Forms, Reference, StoredSchema};
+use crate::likeness::LazyLikeness;
 use crate::settings::{Named, Settings, Spelling};
 use crate::subject::{Subject, VersionKey, VersionNumber};
 
@@ -147,6 +148,7 @@ fn read_schema(schema: messages::AddSchema) -> Result<StoredSchema, WireError> {
             normalized: Digest(read_array(schema.normalized)?),
         },
         meaning: Digest(read_array(schema.meaning)?),
+        likeness: LazyLikeness::default(),
     })
 }
 

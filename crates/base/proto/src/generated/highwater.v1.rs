@@ -10949,6 +10949,29 @@ pub struct DecodedContent {
     /// Why there is no "json". Other bytes can look as if they named a schema, for example an integer of 64 bits.
     #[prost(string, optional, tag = "3")]
     pub error: ::core::option::Option<::prost::alloc::string::String>,
+    /// Set if a decoder such as "int64" has made the JSON, instead of a schema.
+    #[prost(string, optional, tag = "4")]
+    pub decoder: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Encodes JSON with a schema of the registry, as a serializer would. Changes nothing.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EncodeContentRequest {
+    /// Id of the schema.
+    #[prost(uint32, tag = "1")]
+    pub schema_id: u32,
+    /// The key or value, as "json" of DecodedContent has it.
+    #[prost(string, tag = "2")]
+    pub json: ::prost::alloc::string::String,
+    /// For Protobuf: the name of the message. The first one by default.
+    #[prost(string, tag = "3")]
+    pub message: ::prost::alloc::string::String,
+}
+/// A key or a value that names its schema.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EncodedContent {
+    /// For "key_base64" or "value_base64" of a record.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub content_base64: ::prost::bytes::Bytes,
 }
 /// A header of a record or message.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11066,7 +11089,7 @@ pub struct ReadRecordsRequest {
     /// Only records with a match of this regular expression in the key, the value or a header.
     #[prost(string, tag = "6")]
     pub regex: ::prost::alloc::string::String,
-    /// Only records whose value is JSON with such a field, for example "customer.id=42" or '$.items\[*\].name = "tea"'.
+    /// Only records whose value is JSON with such fields, for example "customer.id=42" or '$.total > 9 and $.tag = "a"'.
     #[prost(string, tag = "7")]
     pub field: ::prost::alloc::string::String,
     /// Maximum number of records, up to 10000. 0 means 100.
@@ -11098,6 +11121,15 @@ pub struct ReadRecordsRequest {
     /// newest record that has been written since.
     #[prost(bool, tag = "16")]
     pub only_latest: bool,
+    /// Implies "decode", and gives keys as people read them: Avro's dates and times are text. "auto" also shows a key
+    /// of eight bytes that is no text as an integer, and "schema" does not. "maps_counted" and "maps_skipped" say how
+    /// the producer numbers nested Protobuf messages. "int32", "int64", "double" and "uuid" use no schema, and "none"
+    /// decodes nothing.
+    #[prost(string, tag = "17")]
+    pub key_decoder: ::prost::alloc::string::String,
+    /// Like "key_decoder", for values.
+    #[prost(string, tag = "18")]
+    pub value_decoder: ::prost::alloc::string::String,
 }
 /// Follows a topic with server-sent events. The data of an event is a RecordPage, and its id is the cursor, so
 /// "Last-Event-ID" resumes on any node. The event "failure" has an error, and ends the stream.
@@ -11122,7 +11154,7 @@ pub struct TailRecordsRequest {
     /// Only records with a match of this regular expression in the key, the value or a header.
     #[prost(string, tag = "6")]
     pub regex: ::prost::alloc::string::String,
-    /// Only records whose value is JSON with such a field, for example "customer.id=42" or '$.items\[*\].name = "tea"'.
+    /// Only records whose value is JSON with such fields, for example "customer.id=42" or '$.total > 9 and $.tag = "a"'.
     #[prost(string, tag = "7")]
     pub field: ::prost::alloc::string::String,
     /// Only records with this text, in any case, or with the JSON field that it describes.
@@ -11145,6 +11177,12 @@ pub struct TailRecordsRequest {
     /// stream begins with the current value.
     #[prost(bool, tag = "13")]
     pub only_latest: bool,
+    /// As in ReadRecordsRequest.
+    #[prost(string, tag = "14")]
+    pub key_decoder: ::prost::alloc::string::String,
+    /// As in ReadRecordsRequest.
+    #[prost(string, tag = "15")]
+    pub value_decoder: ::prost::alloc::string::String,
 }
 /// Reads a time as the command line does, with the node's clock.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11471,6 +11509,9 @@ pub struct GetRightsRequest {
     /// Actions as in ClientRights.
     #[prost(string, repeated, tag = "5")]
     pub topic_actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Name of a subject. Without this field, the response has no action on subjects.
+    #[prost(string, optional, tag = "6")]
+    pub subject: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// What a client may do.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -17127,6 +17168,12 @@ pub struct GetSchemaRequest {
     /// Whether to fill "imports".
     #[prost(bool, tag = "4")]
     pub include_imports: bool,
+    /// Asks for the schema's "version" in this subject.
+    #[prost(string, tag = "5")]
+    pub subject: ::prost::alloc::string::String,
+    /// Whether to fill "last_id".
+    #[prost(bool, tag = "6")]
+    pub include_last_id: bool,
 }
 /// A schema.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -17143,6 +17190,12 @@ pub struct GetSchemaResponse {
     /// All that it refers to, directly or not, each after those that it needs itself.
     #[prost(message, repeated, tag = "4")]
     pub imports: ::prost::alloc::vec::Vec<SchemaImport>,
+    /// Its newest version in the request's subject, if this node knows one and the client may read it.
+    #[prost(uint32, optional, tag = "5")]
+    pub version: ::core::option::Option<u32>,
+    /// The highest id that this node knows to be used or skipped.
+    #[prost(uint32, optional, tag = "6")]
+    pub last_id: ::core::option::Option<u32>,
 }
 /// The text behind a reference.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -17178,6 +17231,9 @@ pub struct GetSchemaVersionRequest {
     /// Whether to fill "referenced_by_ids".
     #[prost(bool, tag = "6")]
     pub include_referrers: bool,
+    /// Whether "referenced_by_ids" also has the schemas whose versions are all soft-deleted.
+    #[prost(bool, tag = "7")]
+    pub include_deleted_referrers: bool,
 }
 /// One version.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -17185,7 +17241,7 @@ pub struct GetSchemaVersionResponse {
     /// The version.
     #[prost(message, optional, tag = "1")]
     pub version: ::core::option::Option<SchemaVersion>,
-    /// The schemas that refer to it and are not deleted.
+    /// The schemas that refer to it.
     #[prost(uint32, repeated, tag = "2")]
     pub referenced_by_ids: ::prost::alloc::vec::Vec<u32>,
 }

@@ -19,6 +19,8 @@ const SCHEMAS: InternalTopic = InternalTopic {
 pub struct SchemasTopic {
     /// When the cluster was last restored or recovered. The topic may have lost its newest records then.
     pub restored_at: Option<RestoreTime>,
+    /// Whether all nodes understand a Protobuf schema that states the positions of its maps.
+    pub keeps_map_positions: bool,
 }
 
 impl Topics {
@@ -33,7 +35,10 @@ impl Topics {
             None => image.backup().restored_from.map(|_| topic.created_at),
         };
         let recovered_at = cluster.recoveries.last().map(|recovery| recovery.at);
-        Some(SchemasTopic { restored_at: restored_at.max(recovered_at).map(RestoreTime) })
+        Some(SchemasTopic {
+            restored_at: restored_at.max(recovered_at).map(RestoreTime),
+            keeps_map_positions: cluster.feature_level >= FeatureLevel::MAP_POSITIONS,
+        })
     }
 
     /// Creates the topic if it does not exist yet. Fails with `UNSUPPORTED` while some node has no registry.

@@ -101,16 +101,25 @@ impl Rights {
         self.permits(A::OPERATION, resource(A::KIND, name))
     }
 
-    /// Names the actions that are allowed on a topic, a group, a transactional id and the cluster. Without a name, any
-    /// rule for that kind of resource counts. Logs nothing.
-    pub fn allowed_actions(&self, topic: &str, group: &str, transactional_id: &str) -> Vec<&'static str> {
+    /// Names the actions that are allowed on a topic, a group, a transactional id, a subject and the cluster. Without a
+    /// name, any rule for that kind of resource counts. Logs nothing.
+    pub fn allowed_actions(
+        &self,
+        topic: &str,
+        group: &str,
+        transactional_id: &str,
+        subject: Option<&str>,
+    ) -> Vec<&'static str> {
         let allowed = ACTIONS.iter().filter(|&&(_, operation, kind)| {
             let name = match kind {
                 ResourceKind::Topic => topic,
                 ResourceKind::Group => group,
                 ResourceKind::Cluster => return self.permits(operation, Resource::CLUSTER),
                 ResourceKind::TransactionalId => transactional_id,
-                ResourceKind::Subject => return false,
+                ResourceKind::Subject => match subject {
+                    Some(subject) => subject,
+                    None => return false,
+                },
             };
             let resource = Resource { kind, name };
             self.permits(operation, resource) || (name.is_empty() && self.allows_any(operation, resource))

@@ -50,6 +50,8 @@ pub(crate) async fn tail(mut caller: Caller, request: v1::TailRecordsRequest) ->
         only_latest: request.only_latest,
         newest_first: false,
         decode: request.decode,
+        key_decoder: request.key_decoder,
+        value_decoder: request.value_decoder,
     };
     let stopping = caller.api.stopping.clone().cancelled_owned();
     let mut tail = Tail { reader: Reader::open(caller, request).await?, refreshed_at: Instant::now() };

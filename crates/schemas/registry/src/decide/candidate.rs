@@ -1,16 +1,22 @@
 //! Decides whether a client's schema is one that the registry already has.
+//!
+//! The digests of its text come first, so each answer of a release stays (SR8). Only then does its meaning count.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use highwater_broker::BrokerError;
-use highwater_schemas::{Schema, SchemaError, SchemaId};
+use highwater_schemas::{MapPositions, Schema, SchemaError, SchemaId};
+use highwater_types::ErrorCode;
 use uuid::Uuid;
 
 use super::invalid_schema;
 use crate::catalog::{Among, Catalog, Version};
 use crate::definition::{Definition, Digest, Forms, StoredSchema};
+use crate::likeness::{LazyLikeness, Likeness};
 use crate::settings::Spelling;
 use crate::subject::Subject;
+use crate::version_property;
 
 /// A schema from a request.
 pub(crate) struct Candidate {
@@ -18,21 +24,32 @@ pub(crate) struct Candidate {
     pub(super) definition: Definition,
     /// A schema that cannot be parsed may have been imported. It is then found by its exact text.
     pub(super) parsed: Result<Schema, SchemaError>,
+    sent: Definition,
+    likeness: OnceCell<Option<Likeness>>,
     forms: Forms,
     spelling: Spelling,
 }
 
+/// Whether the client and the readers of a stored schema number its nested Protobuf messages alike (SR9).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Indexes {
+    Differ,
+    MayAgree,
+    Agree,
+}
+
 impl Candidate {
-    pub(crate) fn new(catalog: &Catalog, mut definition: Definition, spelling: Spelling) -> Self {
-        let parsed = catalog.parse(&definition);
-        let normalized_text = parsed.as_ref().map_or_else(|_| definition.text.clone(), Schema::normalized_text);
-        let normalized = definition.digest_with(&normalized_text);
-        definition.text = match (&parsed, spelling) {
+    pub(crate) fn new(catalog: &Catalog, sent: Definition, spelling: Spelling) -> Self {
+        let parsed = catalog.parse(&sent);
+        let normalized_text = parsed.as_ref().map_or_else(|_| sent.text.clone(), Schema::normalized_text);
+        let normalized = sent.digest_with(&normalized_text);
+        let text = match (&parsed, spelling) {
             (Ok(schema), Spelling::Canonical) => schema.canonical_text(),
             _ => normalized_text,
         };
-        let forms = Forms { canonical: definition.digest_with(&definition.text), normalized };
-        Self { definition, parsed, forms, spelling }
+        let forms = Forms { canonical: sent.digest_with(&text), normalized };
+        let definition = Definition { text, ..sent.clone() };
+        Self { definition, parsed, sent, likeness: OnceCell::new(), forms, spelling }
     }
 
     pub(crate) fn schema(&self) -> Result<&Schema, BrokerError> {
@@ -47,13 +64,40 @@ impl Candidate {
         subject: &Subject,
         among: Among,
     ) -> Option<&'a Version> {
-        let fits = |own: &Option<String>, stored: &Option<String>| own.is_none() || own == stored;
-        self.with_same_text(catalog)
-            .filter(|stored| fits(&self.definition.metadata, &stored.definition.metadata))
-            .filter(|stored| fits(&self.definition.rule_set, &stored.definition.rule_set))
-            .flat_map(|stored| catalog.uses_in(stored.id, subject))
-            .filter(|version| among.includes(version))
-            .max_by_key(|version| version.key.number)
+        self.find(catalog, subject, among, Likeness::finds, Indexes::MayAgree)
+    }
+
+    /// Like [`Candidate::find_in`], and also allows for the options that Java drops. A registration must not, because a
+    /// user may have removed them.
+    ///
+    /// # Errors
+    /// Returns `UNKNOWN_SCHEMA` or `INVALID_SCHEMA`.
+    pub(crate) fn look_up<'a>(
+        &self,
+        catalog: &'a Catalog,
+        subject: &Subject,
+        among: Among,
+    ) -> Result<&'a Version, BrokerError> {
+        let generated = || self.find(catalog, subject, among, Likeness::is_generated_from, Indexes::MayAgree);
+        if let Some(version) = self.find_in(catalog, subject, among).or_else(generated) {
+            return Ok(version);
+        }
+        self.schema()?;
+        let message = match self.find(catalog, subject, among, Likeness::finds, Indexes::Differ) {
+            Some(Version { key, .. }) => format!(
+                "{key} has its maps in other places among its nested messages, so its readers would mistake those for \
+                 each other: register this schema too"
+            ),
+            None => format!("no version of subject '{subject}' has this schema"),
+        };
+        Err(BrokerError::new(ErrorCode::UnknownSchema, message))
+    }
+
+    /// Returns whether this is another spelling of a stored schema, with the same metadata and rules.
+    pub(super) fn is_spelling_of(&self, catalog: &Catalog, stored: &StoredSchema) -> bool {
+        self.has_same_contract(stored)
+            && self.is_like(catalog, stored, Likeness::finds)
+            && self.indexes(catalog, stored) != Indexes::Differ
     }
 
     /// Takes the metadata and the rules of the subject's latest version, unless it has its own. Otherwise, a producer that
@@ -65,11 +109,19 @@ impl Candidate {
         *rule_set = rule_set.take().or_else(|| latest.schema.definition.rule_set.clone());
     }
 
-    /// Returns the id that the schema has in any subject.
-    pub(super) fn existing_id(&self, catalog: &Catalog) -> Option<SchemaId> {
-        let Definition { metadata, rule_set, .. } = &self.definition;
+    /// Puts the positions of the maps into the text to store, if they are known. Returns their digest.
+    pub(super) fn state_map_positions(&mut self) -> Option<Digest> {
+        let (text, positions) = self.map_positions()?;
+        let (text, digest) = (text.to_owned(), Likeness::of_positions(positions));
+        self.definition.text = text;
+        Some(digest)
+    }
+
+    /// Returns the id that the schema has in any subject, with these positions of its maps if there are some.
+    pub(super) fn existing_id(&self, catalog: &Catalog, positions: Option<Digest>) -> Option<SchemaId> {
+        let has_positions = |stored| positions.is_none() || stated_positions(catalog, stored) == positions;
         self.with_same_text(catalog)
-            .find(|stored| stored.definition.metadata == *metadata && stored.definition.rule_set == *rule_set)
+            .find(|stored| self.has_same_contract(stored) && has_positions(stored))
             .map(|stored| stored.id)
     }
 
@@ -77,14 +129,105 @@ impl Candidate {
         self.definition.meaning(self.forms, |key| Some(catalog.version(key)?.schema.id))
     }
 
+    /// Takes the digests of the exact text if the id has had those: a release could not parse all that this one can.
+    pub(super) fn keep_digests_of(&mut self, catalog: &Catalog, id: SchemaId) {
+        let parsed_forms = std::mem::replace(&mut self.forms, unparsed_forms(&self.sent));
+        if catalog.meaning_of(id) != Some(self.meaning(catalog)) {
+            self.forms = parsed_forms;
+        }
+    }
+
     pub(super) fn into_stored(self, catalog: &Catalog, id: SchemaId, guid: Option<Uuid>) -> Arc<StoredSchema> {
         let meaning = self.meaning(catalog);
         let guid = guid.unwrap_or_else(|| meaning.guid());
-        Arc::new(StoredSchema { id, guid, definition: self.definition, forms: self.forms, meaning })
+        let Self { definition, forms, .. } = self;
+        Arc::new(StoredSchema { id, guid, definition, forms, meaning, likeness: LazyLikeness::default() })
+    }
+
+    fn find<'a>(
+        &self,
+        catalog: &'a Catalog,
+        subject: &Subject,
+        among: Among,
+        is_like: fn(Likeness, Likeness) -> bool,
+        least: Indexes,
+    ) -> Option<&'a Version> {
+        let in_subject = |stored: &Arc<StoredSchema>| catalog.uses_in(stored.id, subject);
+        let best = |versions: &mut dyn Iterator<Item = &'a Version>| {
+            let ranked = versions.filter(|version| among.includes(version)).filter_map(|version| {
+                let has_exact_metadata = self.fits_contract(&version.schema)?;
+                let indexes =
+                    Some(self.indexes(catalog, &version.schema)).filter(|indexes| *indexes >= least)?;
+                Some(((has_exact_metadata, indexes, version.key.number), version))
+            });
+            ranked.max_by_key(|(rank, _)| *rank).map(|(_, version)| version)
+        };
+        let has_same_meaning = |version: &&Version| self.is_like(catalog, &version.schema, is_like);
+        best(&mut self.imported_unparsed(catalog).flat_map(in_subject))
+            .or_else(|| best(&mut self.with_same_text(catalog).flat_map(in_subject)))
+            .or_else(|| best(&mut catalog.versions_of(subject, among).filter(has_same_meaning)))
     }
 
     fn with_same_text<'a>(&self, catalog: &'a Catalog) -> impl Iterator<Item = &'a Arc<StoredSchema>> {
         let similar = catalog.schemas_normalized_to(self.forms.normalized);
         similar.filter(|stored| self.spelling == Spelling::Normalized || stored.forms == self.forms)
     }
+
+    /// Returns the schemas with this exact text that a release has imported without being able to parse it.
+    fn imported_unparsed<'a>(&self, catalog: &'a Catalog) -> impl Iterator<Item = &'a Arc<StoredSchema>> {
+        let forms = Some(unparsed_forms(&self.sent)).filter(|forms| forms.normalized != self.forms.normalized);
+        forms.into_iter().flat_map(|forms| catalog.schemas_normalized_to(forms.normalized))
+    }
+
+    fn is_like(
+        &self,
+        catalog: &Catalog,
+        stored: &StoredSchema,
+        is_like: fn(Likeness, Likeness) -> bool,
+    ) -> bool {
+        self.parsed.is_ok()
+            && self.sent.has_references_of(&stored.definition)
+            && self.likeness.get_or_init(|| Likeness::of(catalog, &self.sent)).is_some_and(|own| {
+                Likeness::of_stored(catalog, stored).is_some_and(|stored| is_like(own, stored))
+            })
+    }
+
+    fn has_same_contract(&self, stored: &StoredSchema) -> bool {
+        let Definition { metadata, rule_set, .. } = &self.definition;
+        stored.definition.metadata == *metadata && stored.definition.rule_set == *rule_set
+    }
+
+    /// Returns `None` for other metadata or rules, and `false` if only the number in the metadata differs.
+    fn fits_contract(&self, stored: &StoredSchema) -> Option<bool> {
+        let (own, stored) = (&self.definition, &stored.definition);
+        let fits = |own: &Option<String>, stored: &Option<String>| own.is_none() || own == stored;
+        let is_exact = fits(&own.metadata, &stored.metadata);
+        let has_metadata = is_exact
+            || version_property::is_same_but_for_it(own.metadata.as_deref(), stored.metadata.as_deref());
+        (has_metadata && fits(&own.rule_set, &stored.rule_set)).then_some(is_exact)
+    }
+
+    fn indexes(&self, catalog: &Catalog, stored: &StoredSchema) -> Indexes {
+        let Some((_, own)) = self.map_positions() else { return Indexes::MayAgree };
+        match stated_positions(catalog, stored) {
+            Some(stated) if stated != Likeness::of_positions(own) => Indexes::Differ,
+            // Without an entry before a message, a text that states nothing is read in the same way.
+            Some(_) if !own.entries.is_empty() => Indexes::Agree,
+            _ => Indexes::MayAgree,
+        }
+    }
+
+    /// Java's serializer counts no entries if it normalizes.
+    fn map_positions(&self) -> Option<(&str, &MapPositions)> {
+        self.parsed.as_ref().ok().filter(|_| self.spelling == Spelling::Canonical)?.with_map_positions()
+    }
+}
+
+fn unparsed_forms(sent: &Definition) -> Forms {
+    let digest = sent.digest_with(&sent.text);
+    Forms { canonical: digest, normalized: digest }
+}
+
+fn stated_positions(catalog: &Catalog, stored: &StoredSchema) -> Option<Digest> {
+    Likeness::of_stored(catalog, stored)?.map_positions
 }

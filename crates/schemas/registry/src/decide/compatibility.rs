@@ -44,12 +44,9 @@ impl Draft<'_> {
     ) -> Result<Vec<String>, BrokerError> {
         let settings = self.catalog.settings(Some(subject));
         let level = settings.compatibility();
-        let group =
-            settings.compatibility_group.and_then(|name| Some((candidate.definition.property(&name)?, name)));
+        let group = settings.compatibility_group.map(|name| (candidate.definition.property(&name), name));
         let is_in_group = |version: &&Version| {
-            group
-                .as_ref()
-                .is_none_or(|(own, name)| version.schema.definition.property(name).as_ref() == Some(own))
+            group.as_ref().is_none_or(|(own, name)| version.schema.definition.property(name) == *own)
         };
         let newest_first = self.catalog.versions_of(subject, Among::Live).rev().filter(is_in_group);
         self.compare(level, candidate, newest_first.take(if level.is_transitive() { usize::MAX } else { 1 }))

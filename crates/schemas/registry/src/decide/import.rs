@@ -80,7 +80,10 @@ impl Draft<'_> {
             }
             stored => {
                 let mut candidate = Candidate::new(&self.catalog, definition.clone(), Spelling::Canonical);
-                if let Some(name) = self.name_in_conflict(version, &candidate) {
+                candidate.keep_digests_of(&self.catalog, id);
+                // Each registry prints a schema in its own way.
+                let is_known = stored.is_some_and(|stored| candidate.is_spelling_of(&self.catalog, stored));
+                if let Some(name) = self.name_in_conflict(version, &candidate).filter(|_| !is_known) {
                     report.conflicts.push(format!(
                         "{key} has the id {name}, which this registry has given to another schema"
                     ));

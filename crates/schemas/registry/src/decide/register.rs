@@ -8,6 +8,7 @@ use super::{Candidate, Draft, invalid_schema, wrong_mode};
 use crate::catalog::{Among, Change, Status, Version};
 use crate::settings::{Mode, Named as _};
 use crate::subject::{Subject, VersionNumber};
+use crate::version_property;
 
 #[derive(Debug)]
 pub(crate) enum Registered {
@@ -47,6 +48,9 @@ impl Draft<'_> {
             }
         }
         candidate.inherit(&self.catalog, subject);
+        if let Some(metadata) = &mut candidate.definition.metadata {
+            version_property::update(metadata, key.number);
+        }
         let reasons = self.compare_with_history(subject, &candidate)?;
         if !reasons.is_empty() {
             let level = self.catalog.settings(Some(subject)).compatibility().name();
@@ -62,14 +66,17 @@ impl Draft<'_> {
     }
 
     /// One schema has one id in all subjects.
-    fn store(&mut self, candidate: Candidate) -> Result<SchemaId, BrokerError> {
-        if let Some(id) = candidate.existing_id(&self.catalog) {
+    fn store(&mut self, mut candidate: Candidate) -> Result<SchemaId, BrokerError> {
+        let positions = if self.keeps_map_positions { candidate.state_map_positions() } else { None };
+        if let Some(id) = candidate.existing_id(&self.catalog, positions) {
             return Ok(id);
         }
         // The stored text can be longer than the client's, and must be within the limits too.
         self.catalog.parse(&candidate.definition).map_err(invalid_schema)?;
         let id = self.next_id()?;
-        self.add(Change::AddSchema(candidate.into_stored(&self.catalog, id, None)));
+        // Other positions give another id, but the same digests.
+        let guid = positions.map(|positions| candidate.meaning(&self.catalog).and(positions).guid());
+        self.add(Change::AddSchema(candidate.into_stored(&self.catalog, id, guid)));
         Ok(id)
     }
 }

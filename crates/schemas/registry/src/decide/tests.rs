@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::*;
 use crate::catalog::{Deletion, Entry, Nonce, Revision, Status};
-use crate::definition::{Definition, Reference};
+use crate::definition::{Definition, Forms, Reference, StoredSchema};
 use crate::settings::{Compatibility, Settings, Spelling};
 use crate::wire;
 
@@ -270,4 +270,125 @@ fn the_bytes_of_format_1_stay_the_same_and_damaged_ones_cause_no_panic() {
         assert_ne!(wire::decode(&damaged).ok(), wire::decode(&bytes).ok());
         assert_ne!(wire::decode(&bytes[..place]).ok(), wire::decode(&bytes).ok());
     }
+}
+
+fn protobuf(declarations: &str) -> Definition {
+    Definition { format: Format::Protobuf, ..avro(&format!("syntax = 'proto3'; {declarations}")) }
+}
+
+#[test]
+fn another_spelling_finds_its_version_and_an_exact_one_keeps_its_own() {
+    let spellings = ["0.00", "0.0", "0e0"].map(|zero| {
+        avro(&format!(
+            r#"{{"type":"record","name":"R","fields":[{{"name":"a","type":"double","default":{zero}}}]}}"#
+        ))
+    });
+    let mut registry = Scenario::new();
+    assert_eq!(registry.register("a", spellings[0].clone()), Ok((1, 1)));
+    assert_eq!(registry.register("a", spellings[1].clone()), Ok((1, 1)));
+
+    // A release has given each spelling a version.
+    registry.set_mode(Mode::Import);
+    assert_eq!(registry.import(&[("b", 7, spellings[0].clone()), ("b", 8, spellings[1].clone())]), Ok(0));
+    assert_eq!(
+        spellings.clone().map(|each| registry.register("b", each)),
+        [Ok((7, 1)), Ok((8, 2)), Ok((8, 2))]
+    );
+    assert_eq!(registry.import(&[("b", 7, spellings[2].clone())]), Ok(0), "no conflict with a reprint");
+}
+
+#[test]
+fn references_written_out_find_their_version_but_moving_a_type_to_a_reference_is_a_change() {
+    let written_out = avro(&format!(r#"{{"type": "array", "items": {}}}"#, named("A").text));
+    let mut registry = Scenario::new();
+    registry.new_id("A");
+    assert_eq!(registry.register("list", list_of("A")), Ok((2, 1)));
+    assert_eq!(registry.register("list", written_out.clone()), Ok((2, 1)));
+    assert_eq!(registry.register("other", written_out), Ok((3, 1)));
+    assert_eq!(registry.register("other", list_of("A")), Ok((2, 2)));
+}
+
+#[test]
+fn a_text_that_a_release_could_not_parse_keeps_its_version_and_its_id() {
+    let commented = avro(r#"/* Old. */ "int""#);
+    let digest = commented.digest_with(&commented.text);
+    let forms = Forms { canonical: digest, normalized: digest };
+    let meaning = commented.meaning(forms, |_| None);
+    let (id, definition, likeness) = (SchemaId(1), commented.clone(), Default::default());
+    let stored = StoredSchema { id, guid: meaning.guid(), definition, forms, meaning, likeness };
+    let mut registry = Scenario::new();
+    registry.catalog.change(&Change::AddSchema(stored.into()));
+    let key = Subject::unchecked("a").version(VersionNumber(1));
+    registry.catalog.change(&Change::PutVersion { key, id, status: Status::Live });
+    registry.set_mode(Mode::Import);
+    assert_eq!(registry.import(&[("a", 2, avro(r#""int""#))]), Ok(0));
+    assert_eq!(registry.register("a", commented.clone()), Ok((1, 1)));
+    registry.erase("a");
+    assert_eq!(registry.import(&[("a", 1, commented)]), Ok(0));
+}
+
+#[test]
+fn producers_whose_maps_stand_in_other_places_get_other_ids() {
+    let entry = "message MEntry { option map_entry = true; bool key = 1; bool value = 2; }";
+    let [map_first, map_last] = [[entry, "message A {}"], ["message A {}", entry]]
+        .map(|[first, last]| protobuf(&format!("message M {{ repeated MEntry m = 1; {first} {last} }}")));
+    let unknown = protobuf("message M { map<bool, bool> m = 1; message A {} }");
+    let mut registry = Scenario::new();
+    for _ in 0..2 {
+        assert_eq!(registry.register("a", map_first.clone()), Ok((1, 1)));
+        assert_eq!(registry.register("a", map_last.clone()), Ok((2, 2)));
+    }
+    assert_eq!(registry.register("a", unknown.clone()), Ok((2, 2)));
+    assert_eq!(registry.register("b", map_last), Ok((2, 1)));
+    let [first, last] = [1, 2].map(|id| registry.catalog.schema(SchemaId(id)).unwrap().guid);
+    assert_ne!(first, last);
+
+    // Below feature level 20, the text is that of a release, and such an id serves all producers.
+    let mut released = Scenario::new();
+    let candidate = Candidate::new(&released.catalog, map_first.clone(), Spelling::Canonical);
+    let registered = released.decide(|draft| {
+        draft.keeps_map_positions = false;
+        draft.register(&Subject::unchecked("a"), candidate, None)
+    });
+    assert!(
+        matches!(registered, Ok(Registered::New(it)) if !it.schema.definition.text.contains("Placeholder"))
+    );
+    assert_eq!([map_first, unknown].map(|each| released.register("a", each)), [Ok((1, 1)); 2]);
+}
+
+#[test]
+fn the_number_in_the_metadata_is_that_of_its_version() {
+    let stamped = |number: &str, text| Definition {
+        metadata: Some(format!(r#"{{"properties":{{"confluent:version":"{number}"}}}}"#)),
+        ..avro(text)
+    };
+    let mut registry = Scenario::new();
+    assert_eq!(registry.register("a", stamped("1", r#""int""#)), Ok((1, 1)));
+    assert_eq!(registry.register("a", avro(r#""long""#)), Ok((2, 2)));
+    for _ in 0..2 {
+        assert_eq!(registry.register("a", stamped("1", r#""double""#)), Ok((3, 3)));
+    }
+    for (id, number) in [(2, "2"), (3, "3")] {
+        let definition = &registry.catalog.schema(SchemaId(id)).unwrap().definition;
+        assert_eq!(definition.property("confluent:version").unwrap(), number);
+    }
+}
+
+#[test]
+fn options_that_java_or_confluents_registry_drop_hide_no_version() {
+    let declared = "import 'google/protobuf/descriptor.proto';
+        extend google.protobuf.OneofOptions { bool required = 5000; }";
+    let [with, without] = ["option (required) = true;", ""]
+        .map(|option| protobuf(&format!("{declared} message M {{ oneof o {{ {option} bool a = 1; }} }}")));
+    let mut registry = Scenario::new();
+    registry.register("a", with.clone()).unwrap();
+    let generated = Candidate::new(&registry.catalog, without.clone(), Spelling::Canonical);
+    assert!(generated.look_up(&registry.catalog, &Subject::unchecked("a"), Among::Live).is_ok());
+    assert_eq!(registry.register("a", without.clone()), Ok((2, 2)), "a user can remove the option");
+
+    let descriptor =
+        Definition { text: registry.catalog.parse(&with).unwrap().serialized().unwrap(), ..with.clone() };
+    assert_eq!(registry.register("b", without), Ok((2, 1)));
+    assert_eq!(registry.register("b", descriptor), Ok((2, 1)));
+    assert_eq!(registry.register("b", with), Ok((1, 2)), "a user can add it");
 }

@@ -16,7 +16,7 @@ use super::{Answer, RegistrySession, SCANNERS, convert};
 use crate::catalog::{Among, Catalog, Version};
 use crate::decide::invalid_schema;
 use crate::definition::StoredSchema;
-use crate::rights::require_version;
+use crate::rights::{may_read, require_version};
 use crate::settings::Spelling;
 use crate::subject::{Subject, VersionChoice};
 
@@ -41,6 +41,11 @@ impl RegistrySession {
                         .push(v1::SchemaImport { name: import.name.to_owned(), text: import.text.to_owned() });
                 }
             }
+            let subject = Subject::unchecked(&request.subject);
+            let versions = catalog.uses_in(schema.id, &subject).filter(|_| may_read(&self.rights, &subject));
+            let newest = versions.max_by_key(|version| (Among::Live.includes(version), version.key.number));
+            let version = newest.map(|version| version.key.number.0);
+            let last_id = catalog.last_id().filter(|_| request.include_last_id).map(|SchemaId(id)| id);
             let definition =
                 self.definition(catalog, &schema, Shape::descriptor_if(request.serialized)).await?;
             Ok(v1::GetSchemaResponse {
@@ -48,6 +53,8 @@ impl RegistrySession {
                 guid: schema.guid.to_string(),
                 definition: Some(definition),
                 imports,
+                version,
+                last_id,
             })
         })
     }
@@ -72,9 +79,9 @@ impl RegistrySession {
             }
             let mut referenced_by_ids = Vec::new();
             if request.include_referrers {
-                let is_live = |id: &SchemaId| catalog.uses(*id).any(|user| Among::Live.includes(user));
-                referenced_by_ids
-                    .extend(catalog.referrers(&version.key).filter(is_live).map(|SchemaId(id)| id));
+                let among = Among::all_if(request.include_deleted_referrers);
+                let counts = |id: &SchemaId| catalog.uses(*id).any(|user| among.includes(user));
+                referenced_by_ids.extend(catalog.referrers(&version.key).filter(counts).map(|SchemaId(id)| id));
             }
             let definition = self.definition(catalog, &version.schema, shape).await?;
             Ok(v1::GetSchemaVersionResponse {
@@ -98,12 +105,7 @@ impl RegistrySession {
                 catalog.choose(&subject, VersionChoice::Latest, among)?;
                 let candidate =
                     convert::candidate(&rights, catalog, &subject, request.definition.as_ref(), spelling)?;
-                let Some(version) = candidate.find_in(catalog, &subject, among) else {
-                    candidate.schema()?;
-                    let message = format!("no version of subject '{subject}' has this schema");
-                    return Err(BrokerError::new(ErrorCode::UnknownSchema, message));
-                };
-                Ok((Arc::new(catalog.clone()), version.clone()))
+                Ok((Arc::new(catalog.clone()), candidate.look_up(catalog, &subject, among)?.clone()))
             });
             let (catalog, version) = found.await?;
             let definition = self.definition(catalog, &version.schema, shape).await?;

@@ -1,0 +1,65 @@
+//! What the registry compares if no index has a client's spelling of a schema. It is never stored (SR8).
+
+use std::sync::OnceLock;
+
+use highwater_schemas::{MapPositions, Meaning};
+
+use crate::catalog::Catalog;
+use crate::definition::{Definition, Digest, StoredSchema};
+
+/// The digests of a schema's [`Meaning`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Likeness {
+    meaning: Digest,
+    without_custom_options: Option<Digest>,
+    without_oneof_options: Option<Digest>,
+    /// Only those that the text states.
+    pub(crate) map_positions: Option<Digest>,
+}
+
+/// The likeness of a stored schema, once a request has needed it. Only the first miss in a subject thus parses its versions.
+#[derive(Debug, Default)]
+pub(crate) struct LazyLikeness(OnceLock<Option<Likeness>>);
+
+impl Likeness {
+    /// Returns `None` for a schema that cannot be parsed.
+    pub(crate) fn of(catalog: &Catalog, definition: &Definition) -> Option<Self> {
+        let imports = catalog.imports(definition).ok()?;
+        let Meaning { text, without_custom_options, without_oneof_options, map_positions } =
+            Meaning::of(definition.format, &definition.text, &imports).ok()?;
+        Some(Self {
+            meaning: Digest::of(&text),
+            without_custom_options: without_custom_options.as_deref().map(Digest::of),
+            without_oneof_options: without_oneof_options.as_deref().map(Digest::of),
+            map_positions: map_positions.filter(|it| it.is_stated).as_ref().map(Self::of_positions),
+        })
+    }
+
+    /// It never changes, because the texts behind a schema's references never do.
+    pub(crate) fn of_stored(catalog: &Catalog, stored: &StoredSchema) -> Option<Self> {
+        *stored.likeness.0.get_or_init(|| Self::of(catalog, &stored.definition))
+    }
+
+    pub(crate) fn of_positions(positions: &MapPositions) -> Digest {
+        Digest::of(&positions.entries)
+    }
+
+    /// A schema from Confluent's registry can have lost the custom options that its producer still sends.
+    pub(crate) fn finds(self, stored: Self) -> bool {
+        self.meaning == stored.meaning || self.without_custom_options == Some(stored.meaning)
+    }
+
+    /// Returns whether this is what Java prints for a class that was generated from `stored`.
+    pub(crate) fn is_generated_from(self, stored: Self) -> bool {
+        stored.without_oneof_options == Some(self.meaning)
+    }
+}
+
+/// It follows from the rest of a schema.
+impl PartialEq for LazyLikeness {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for LazyLikeness {}
