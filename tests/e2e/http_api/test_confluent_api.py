@@ -163,7 +163,8 @@ def test_each_level_allows_its_own_changes(registry, level, allowed):
 
 
 def test_a_subject_inherits_the_settings_that_it_lacks(registry):
-    registry.put("/config", compatibility="full", alias="", defaultRuleSet={}, validateFields=False, unknown=1)
+    answer = registry.put("/config", compatibility="full", alias="", defaultRuleSet={}, validateFields=False, unknown=1)
+    assert answer == {"compatibility": "FULL", "validateFields": False}
     assert registry.get("/config/heir", defaultToGlobal=True) == {"compatibilityLevel": "FULL"}
     assert registry.put("/config/heir", normalize=True) == {"normalize": True}
     assert registry.call("DELETE", "/config") == {"compatibilityLevel": "FULL"}
@@ -218,3 +219,46 @@ def test_rights_to_a_topic_cover_its_subjects_and_others_need_a_rule(secure, adm
     admin.call("PATCH", "/access-rules", json={"add": [rule]})
     clerk.register("shared", '"string"')
     wait_for("the audit log has the entry", lambda: re.search("access denied.*clerk.*salaries", secure.log()))
+
+
+def test_a_schema_is_found_as_java_prints_it(registry):
+    field = '{"type":"record","name":"Order","fields":[{"name":"a",%s}]}'
+    for number, (kind, frame, written, printed) in enumerate([
+        ("PROTOBUF", 'syntax = "proto3"; message M { %s }', "oneof o { bool a = 1; } bool b = 2;", "bool b = 2; oneof o { bool a = 1; }"),
+        ("AVRO", field, '"type":"double","default":0.00 /* none */', '"type":"double","default":0.0'),
+        ("JSON", '{"type":"number","minimum":%s}', '7,"minimum":1e-05', "0.00001"),
+    ]):
+        registered = registry.register(f"printed-{number}", frame % written, schemaType=kind)
+        for path in ["", "/versions"]:
+            assert registry.post(f"/subjects/printed-{number}{path}", schema=frame % printed, schemaType=kind)["id"] == registered
+
+
+def test_references_are_written_out_on_request_and_are_found_like_that(registry):
+    registry.register("money", avro_record("Money", cents="long"))
+    references = [{"name": "Money", "subject": "money", "version": 1}]
+    number = registry.register("bill", avro_record("Bill", net="Money", tax="Money"), references=references)
+    whole = avro_record("Bill", net=json.loads(avro_record("Money", cents="long")), tax="Money")
+    for path in [f"/schemas/ids/{number}/schema", "/subjects/bill/versions/1/schema"]:
+        assert registry.get(path, format="resolved") == json.loads(whole)
+    assert registry.post("/subjects/bill", schema=whole)["id"] == number
+
+
+def test_the_further_fields_and_parameters_that_clients_act_on(registry):
+    registry.register("city", avro_record("City"))
+    references = [{"name": "City", "subject": "city", "version": 1}]
+    ids = [registry.register("trip", avro_record("Trip", to="City", km=("int", km)), references=references) for km in range(2)]
+    found = registry.get(f"/schemas/ids/{ids[0]}", subject="trip", fetchMaxId=True)
+    assert (found["subject"], found["version"], found["maxId"]) == ("trip", 1, ids[1])
+    assert not {"subject", "version", "maxId"} & set(registry.get(f"/schemas/ids/{ids[0]}", subject="city"))
+    registry.call("DELETE", "/subjects/trip/versions/1")
+    assert registry.get("/subjects/trip/versions", deletedAsNegative=True) == [-1, 2]
+    assert [registry.get("/subjects/city/versions/1/referencedby", deleted=deleted) for deleted in [False, True]] == [ids[1:], ids]
+    registry.put("/mode/trip", mode="READONLY")
+    assert registry.put("/mode/trip", mode=None) == {"mode": None} and registry.error_code("GET", "/mode/trip") == 40409
+    assert registry.error_code("PUT", "/mode/trip", json={}) == 400
+    assert registry.get("/v1/metadata/id")["scope"]["clusters"]["kafka-cluster"] and registry.get("/v1/metadata/version")["version"]
+
+    rules = [{"name": "hide", "type": "ENCRYPT", "mode": "WRITEREAD"}]
+    assert registry.error_code("POST", "/subjects/secret/versions", json=TEXT | {"ruleSet": {"migrationRules": rules}}) == 42210
+    registry.register("secret", '"string"', ruleSet={"domainRules": rules})
+    assert [version["subject"] for version in registry.get("/schemas", ruleType="ENCRYPT")] == ["secret"]

@@ -51,6 +51,8 @@ def descriptors(version: int) -> list[object]:
     )
     order["field"][0]["label"] = "LABEL_REPEATED"
     order["nestedType"] = [message("LabelsEntry", key="string", value="string") | {"options": {"mapEntry": True}}]
+    # After a map, so the stored text has a placeholder, which each deserializer must accept.
+    order["nestedType"].append(message("Gift", note="string"))
     file = {"syntax": "proto3", "package": "shop"}
     imports = ["customer.proto", "google/protobuf/timestamp.proto"]
     return [

@@ -9,7 +9,9 @@ mod list;
 mod names;
 mod query;
 mod refusal;
+mod rules;
 mod schemas;
+mod server;
 mod settings;
 mod shapes;
 mod subjects;
@@ -69,6 +71,9 @@ static ROUTES: &[Route] = routes! {
     GET "schemas/guids/{guid}" => schemas::get,
     GET "schemas/guids/{guid}/ids" => schemas::list_ids,
     GET "contexts" => schemas::list_contexts,
+    GET "v1/metadata/id" => server::id,
+    GET "v1/metadata/version" => server::version,
+    GET "v1/metadata/deployment" => server::deployment,
     GET "config" => settings::get_config,
     PUT "config" => settings::set_config,
     DELETE "config" => settings::reset_config,
@@ -85,7 +90,8 @@ static ROUTES: &[Route] = routes! {
 
 pub(crate) fn serves(path: &str) -> bool {
     // Spares each request to the other API a pass through the table.
-    !path.starts_with("/v1/") && routes_at(names::relative_path(path)).next().is_some()
+    (!path.starts_with("/v1/") || path.starts_with("/v1/metadata/"))
+        && routes_at(names::relative_path(path)).next().is_some()
 }
 
 pub(crate) async fn respond(api: Arc<HttpApi>, request: Request<Body>, connection: ConnectionInfo) -> Response {

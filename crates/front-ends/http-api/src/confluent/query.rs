@@ -31,6 +31,10 @@ impl Query {
         self.text("format").eq_ignore_ascii_case("serialized")
     }
 
+    pub(super) fn wants_resolved(&self) -> bool {
+        self.text("format").eq_ignore_ascii_case("resolved")
+    }
+
     pub(super) fn deleted(&self) -> DeletedSchemas {
         // The second spelling is that of Confluent's client for Python.
         if self.is_set("deletedOnly") || self.is_set("deleted_only") {

@@ -37,6 +37,7 @@ pub(super) enum Code {
     NotPermitted = 42205,
     Referenced = 42206,
     InvalidSubject = 42208,
+    InvalidRuleSet = 42210,
 }
 
 impl Refusal {

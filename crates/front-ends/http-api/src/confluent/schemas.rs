@@ -1,7 +1,8 @@
 //! The routes below `/schemas`, and the contexts in which ids are valid.
 
+use highwater_gateway::compute::Effort;
 use highwater_proto::v1;
-use highwater_schemas::Format;
+use highwater_schemas::{Format, Import};
 use prost::Message as _;
 use serde_json::json;
 
@@ -9,7 +10,8 @@ use super::call::Call;
 use super::names::{self, DEFAULT_CONTEXT};
 use super::refusal::{Code, Refusal};
 use super::shapes::{Schema, Version, short_answer};
-use super::{Outcome, list};
+use super::{Outcome, list, rules};
+use crate::schema::PARSERS;
 
 pub(super) async fn list(call: Call) -> Outcome {
     let request = v1::ListSchemaVersionsRequest {
@@ -19,7 +21,12 @@ pub(super) async fn list(call: Call) -> Outcome {
         include_definitions: true,
         ..Default::default()
     };
-    list::answer(call, request, |version| Some(Version::from(version))).await
+    let rule_type = call.query.text("ruleType").to_owned();
+    let is_wanted = move |version: &v1::SchemaVersion| {
+        rule_type.is_empty()
+            || version.definition.as_ref().is_some_and(|it| rules::has_type(&it.rule_set, &rule_type))
+    };
+    list::answer(call, request, move |version| Some(version).filter(&is_wanted).map(Version::from)).await
 }
 
 pub(super) async fn list_formats(_: Call) -> Outcome {
@@ -33,8 +40,24 @@ pub(super) async fn list_contexts(call: Call) -> Outcome {
 }
 
 pub(super) async fn get(call: Call) -> Outcome {
+    #[derive(serde::Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Found {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        subject: Option<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        version: Option<u32>,
+        #[serde(flatten)]
+        schema: Schema,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        max_id: Option<u32>,
+    }
+
     let found = look_up(&call).await?;
-    call.answer(found.encoded_len(), Schema::new(found.id, found.guid, found.definition)).await
+    let bytes = found.encoded_len();
+    let v1::GetSchemaResponse { id, guid, definition, version, last_id: max_id, .. } = found;
+    let subject = Some(subject(&call)?).filter(|_| version.is_some());
+    call.answer(bytes, Found { subject, version, schema: Schema::new(id, guid, definition), max_id }).await
 }
 
 pub(super) async fn get_text(call: Call) -> Outcome {
@@ -68,12 +91,47 @@ pub(super) async fn list_versions(call: Call) -> Outcome {
 }
 
 async fn look_up(call: &Call) -> Result<v1::GetSchemaResponse, Refusal> {
-    let mut request = v1::GetSchemaRequest { serialized: call.query.wants_serialized(), ..Default::default() };
+    let mut request = v1::GetSchemaRequest {
+        serialized: call.query.wants_serialized(),
+        subject: subject(call)?,
+        include_last_id: call.query.is_set("fetchMaxId"),
+        ..Default::default()
+    };
     match call.variable("{guid}") {
         Some(guid) => request.guid = guid.to_owned(),
         None => request.id = id(call)?,
     }
-    Ok(call.caller.schemas().get_schema(request).await?.into_inner())
+    let mut found = call.caller.schemas().get_schema(request).await?.into_inner();
+    resolve(call, found.id, &mut found.definition).await?;
+    Ok(found)
+}
+
+/// Writes the references into an Avro schema, if the request has `format=resolved`.
+pub(super) async fn resolve(
+    call: &Call,
+    id: u32,
+    definition: &mut Option<v1::SchemaDefinition>,
+) -> Result<(), Refusal> {
+    let needs_it =
+        |it: &&mut v1::SchemaDefinition| it.format == Format::Avro.name() && !it.references.is_empty();
+    let Some(definition) = definition.as_mut().filter(|it| call.query.wants_resolved() && needs_it(it)) else {
+        return Ok(());
+    };
+    let request = v1::GetSchemaRequest { id, include_imports: true, ..Default::default() };
+    let imports = call.caller.schemas().get_schema(request).await?.into_inner().imports;
+    let text = std::mem::take(&mut definition.text);
+    let resolved = PARSERS.run(Effort::Long, move || {
+        let imports: Vec<_> = imports.iter().map(|it| Import { name: &it.name, text: &it.text }).collect();
+        highwater_schemas::Schema::parse(Format::Avro, &text, &imports)?.resolved_text(&imports)
+    });
+    definition.text = resolved.await.map_err(|error| {
+        Refusal::new(Code::InvalidSchema, format!("schema {id} cannot be resolved: {error}"))
+    })?;
+    Ok(())
+}
+
+fn subject(call: &Call) -> Result<String, Refusal> {
+    Ok(names::subject_filter(call.query.text("subject"))?)
 }
 
 fn versions_with_id(call: &Call) -> Result<v1::ListSchemaVersionsRequest, Refusal> {
@@ -82,8 +140,8 @@ fn versions_with_id(call: &Call) -> Result<v1::ListSchemaVersionsRequest, Refusa
 }
 
 fn id(call: &Call) -> Result<u32, Refusal> {
-    // The parameter only chooses a context. In another one, the same id would mean another schema.
-    names::subject_filter(call.query.text("subject"))?;
+    // The parameter can name a context. In another one, the same id would mean another schema.
+    subject(call)?;
     let text = call.variable("{id}").unwrap_or_default();
     text.parse().map_err(|_| Refusal::new(Code::UnknownSchema, format!("no schema has the id '{text}'")))
 }

@@ -26,12 +26,15 @@ struct ConfigRequest {
     override_rule_set: Unsupported,
     validate_fields: Unsupported,
     validate_rules: Unsupported,
+    validate_new_schemas: Option<bool>,
 }
 
 #[derive(Deserialize)]
 #[serde(expecting = "an object with the field 'mode'")]
 struct ModeRequest {
-    mode: String,
+    /// `null` removes it. A missing field is an error.
+    #[serde(deserialize_with = "Option::deserialize")]
+    mode: Option<String>,
 }
 
 pub(super) async fn get_config(call: Call) -> Outcome {
@@ -46,6 +49,12 @@ pub(super) async fn get_config(call: Call) -> Outcome {
 
 pub(super) async fn set_config(mut call: Call) -> Outcome {
     let body: ConfigRequest = call.take_body().await?;
+    let is_off = |option: &Unsupported| option.as_ref().is_some_and(|json| json.get() == "false");
+    let switched_off = [
+        ("validateFields", is_off(&body.validate_fields)),
+        ("validateRules", is_off(&body.validate_rules)),
+        ("validateNewSchemas", body.validate_new_schemas == Some(false)),
+    ];
     refuse_unsupported(&[
         ("alias", body.alias),
         ("aliasForDeks", body.alias_for_deks),
@@ -64,7 +73,12 @@ pub(super) async fn set_config(mut call: Call) -> Outcome {
         mode: None,
     };
     alter(&call, v1::AlterSchemaSettingsRequest { set: Some(set.clone()), ..Default::default() }).await?;
-    Ok(short_answer(config("compatibility", set)))
+    // Clients compare the answer with their request.
+    let mut answer = config("compatibility", set);
+    answer.extend(
+        switched_off.into_iter().filter(|(_, is_off)| *is_off).map(|(name, _)| (name.into(), false.into())),
+    );
+    Ok(short_answer(answer))
 }
 
 pub(super) async fn reset_config(call: Call) -> Outcome {
@@ -81,9 +95,10 @@ pub(super) async fn get_mode(call: Call) -> Outcome {
 }
 
 pub(super) async fn set_mode(mut call: Call) -> Outcome {
-    let mode = call.take_body::<ModeRequest>().await?.mode.to_ascii_uppercase();
+    let mode = call.take_body::<ModeRequest>().await?.mode.map(|mode| mode.to_ascii_uppercase());
     let request = v1::AlterSchemaSettingsRequest {
-        set: Some(v1::SchemaSettings { mode: Some(mode.clone()), ..Default::default() }),
+        set: Some(v1::SchemaSettings { mode: mode.clone(), ..Default::default() }),
+        reset_mode: mode.is_none(),
         force: call.query.is_set("force"),
         ..Default::default()
     };

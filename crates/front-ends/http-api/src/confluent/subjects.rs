@@ -7,7 +7,7 @@ use serde_json::json;
 use super::call::Call;
 use super::refusal::{Code, Refusal};
 use super::shapes::{LATEST, SchemaRequest, Version, short_answer, version_number};
-use super::{Outcome, list, names};
+use super::{Outcome, list, names, rules, schemas};
 use crate::failure::Failure;
 
 pub(super) async fn list(call: Call) -> Outcome {
@@ -20,9 +20,12 @@ pub(super) async fn list(call: Call) -> Outcome {
 }
 
 pub(super) async fn list_versions(call: Call) -> Outcome {
-    let deleted = call.query.deleted().into();
+    let negates = call.query.is_set("deletedAsNegative");
+    let deleted = if negates { v1::DeletedSchemas::Included } else { call.query.deleted() }.into();
     let request = v1::ListSchemaVersionsRequest { subject: call.subject()?, deleted, ..Default::default() };
-    list::answer(call, request, |version| Some(version.version)).await
+    let sign = move |is_deleted| if is_deleted && negates { -1 } else { 1 };
+    list::answer(call, request, move |version| Some(sign(version.is_deleted) * i64::from(version.version)))
+        .await
 }
 
 pub(super) async fn register(mut call: Call) -> Outcome {
@@ -38,6 +41,17 @@ pub(super) async fn register(mut call: Call) -> Outcome {
             .await;
     }
     let normalize = call.query.is_set("normalize");
+    if let Some(mistake) = definition.as_ref().and_then(|it| rules::mistake_in(&it.rule_set)) {
+        // Releases have accepted such rules, and producers register their schemas whenever they start.
+        let request = v1::FindSchemaRequest { subject, definition, normalize, ..Default::default() };
+        return match call.caller.schemas().find_schema(request).await.map_err(Refusal::from) {
+            Ok(found) => answer_version(&call, found.into_inner().version).await,
+            Err(Refusal { code: Some(Code::UnknownSubject | Code::UnknownSchema), .. }) => {
+                Err(Refusal::new(Code::InvalidRuleSet, mistake))
+            }
+            Err(refusal) => Err(refusal),
+        };
+    }
     let request = v1::RegisterSchemaRequest { subject, definition, normalize, expected_version: version };
     answer_version(&call, call.caller.schemas().register_schema(request).await?.into_inner().version).await
 }
@@ -58,7 +72,8 @@ pub(super) async fn get(call: Call) -> Outcome {
 }
 
 pub(super) async fn get_text(call: Call) -> Outcome {
-    call.answer_text(definition(&call).await?.text).await
+    let version = formatted(&call, look_up(&call, named_version(&call)?).await?.version).await?;
+    call.answer_text(version.definition.unwrap_or_default().text).await
 }
 
 pub(super) async fn get_by_metadata(call: Call) -> Outcome {
@@ -73,7 +88,11 @@ pub(super) async fn get_by_metadata(call: Call) -> Outcome {
 }
 
 pub(super) async fn list_referrers(call: Call) -> Outcome {
-    let request = v1::GetSchemaVersionRequest { include_referrers: true, ..named_version(&call)? };
+    let request = v1::GetSchemaVersionRequest {
+        include_referrers: true,
+        include_deleted_referrers: call.query.is_set("deleted"),
+        ..named_version(&call)?
+    };
     let ids = call.query.window()?.take(look_up(&call, request).await?.referenced_by_ids);
     call.answer(size_of_val(ids.as_slice()), ids).await
 }
@@ -153,6 +172,12 @@ async fn definition(call: &Call) -> Result<v1::SchemaDefinition, Refusal> {
 }
 
 async fn answer_version(call: &Call, version: Option<v1::SchemaVersion>) -> Outcome {
-    let version = version.ok_or_else(Failure::incomplete_response)?;
+    let version = formatted(call, version).await?;
     call.answer(version.encoded_len(), Version::from(version)).await
+}
+
+async fn formatted(call: &Call, version: Option<v1::SchemaVersion>) -> Result<v1::SchemaVersion, Refusal> {
+    let mut version = version.ok_or_else(Failure::incomplete_response)?;
+    schemas::resolve(call, version.id, &mut version.definition).await?;
+    Ok(version)
 }
