@@ -1,6 +1,9 @@
 """Reading and searching records that have a schema."""
 
+import base64
 import json
+import re
+import struct
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -65,6 +68,60 @@ def test_an_optional_field_is_found_under_its_own_name(api, topic):
     number = Registry(api).register("optional", avro_record("Order", note=["null", "string"]))
     write(api, topic, {"value_base64": framed(number, avro(1, "urgent"))})
     assert read(api, topic, search="$.note = urgent")
+
+
+def test_dates_branches_and_integer_keys_are_found_as_people_type_them(api, topic):
+    events = [json.loads(avro_record(f"shop.{name}", order="int")) for name in ["Paid", "Sent"]]
+    times = {"day": {"type": "int", "logicalType": "date"}, "at": ["null", {"type": "long", "logicalType": "timestamp-millis"}]}
+    number = Registry(api).register("times", avro_record("Row", **times, event=events, size=["int", "double"]))
+    write(api, topic, *(
+        {"key_base64": in_base64(key.to_bytes(8, signed=True)), "value_base64": framed(number, avro(20574 + n, 1, 1777636830500, n, 42, 0, 5 + n))}
+        for n, key in enumerate([77, -LARGE])
+    ))
+    for query, offsets in [
+        ({"key": "77"}, "0"), ({"search": str(-LARGE)}, "1"), ({"search": "2026-05-02"}, "1"), ({"field": "day=20574"}, "0"),
+        *(({"search": search}, offsets) for search, offsets in {
+            "$.day = 2026-05-01": "0", "$.day != 2026-05-01": "1", "day > 2026-05-01": "1", "$.at = 2026-05-01": "01",
+            "$.at = 2026-05-01 14:00+02:00": "01", "$.at = 2026-05-01 12:01": "", "$.event.order = 42": "01", "$.size > 5": "1",
+            "$.event.Paid.order = 42": "0", "$.event.shop.Sent.order = 42 and $.day >= 2026-05-02": "1", "$.order = 42": "",
+        }.items()),
+    ]:
+        assert [record["offset"] for record in read(api, topic, **query)] == list(offsets), query
+        assert not warnings(api, topic, **query)
+
+    released, other = read(api, topic)
+    assert set(released["key_decoded"]) == {"error"} and "key_decoded" not in other
+    assert json.loads(released["value_decoded"]["json"])["day"] == 20574
+    readable, _ = read(api, topic, key_decoder="auto", value_decoder="auto")
+    assert readable["key_decoded"] == {"json": "77", "decoder": "int64"}
+    shown = readable["value_decoded"]["json"]
+    assert shown.startswith('{"day":"2026-05-01","at":"2026-05-01T12:00:30.500Z"')
+    assert api.post("/schemas/encode", schema_id=number, json=shown) == {"content_base64": readable["value_base64"]}
+    assert "$.day" in api.refusal(400, "POST", "/schemas/encode", json={"schema_id": number, "json": '{"day": "May"}'})
+
+
+def test_an_integer_key_is_not_read_with_the_schema_of_some_value(api, topic):
+    number = Registry(api).register("people-value", avro_record("Person", age="int", name="string"))
+    key = framed(number, avro(7, "a"))
+    write(api, topic, {"key_base64": key, "value_base64": in_base64(struct.pack(">d", 2.5))})
+    integer = str(int.from_bytes(base64.b64decode(key)))
+    for decoder, shown in {"auto": integer, "int64": integer, "schema": '{"age":7,"name":"a"}', "int32": None}.items():
+        [record] = read(api, topic, key_decoder=decoder, value_decoder="double")
+        assert (record["key_decoded"].get("json"), record["value_decoded"]["json"]) == (shown, "2.5")
+    assert "key_decoded" not in read(api, topic, key_decoder="none")[0]
+    assert "int64" in api.refusal(400, "GET", f"{topic}/records?key_decoder=long")
+
+
+def test_a_nested_message_after_a_map_is_never_read_as_its_neighbour(api, topic):
+    registry = Registry(api)
+    number = registry.register("account", """syntax = "proto3"; message Account { repeated LabelsEntry labels = 1;
+        message LabelsEntry { option map_entry = true; string key = 1; string value = 2; }
+        message Deposit { int64 paid_in = 1; } message Withdrawal { int64 paid_out = 1; } }""", schemaType="PROTOBUF")
+    assert re.findall(r"message (\w+) \{", registry.get(f"/schemas/ids/{number}")["schema"])[2] == "Deposit"
+    write(api, topic, {"value_base64": framed(number, bytes([4, 0, 2, 8, 100]))})
+    assert "Account.Withdrawal or Account.Deposit" in warnings(api, topic, field="paid_in=100")
+    for decoder, shown in {"auto": None, "maps_counted": '{"paid_in":100}', "maps_skipped": '{"paid_out":100}'}.items():
+        assert read(api, topic, value_decoder=decoder)[0]["value_decoded"].get("json") == shown
 
 
 def test_what_cannot_be_decoded_has_a_reason_and_a_search_says_so(api, topic):

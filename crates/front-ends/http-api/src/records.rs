@@ -1,10 +1,13 @@
 //! The routes for a topic and its records.
 
 mod decoder;
+mod decoder_choice;
+mod encoder;
 mod field;
 mod filter;
 mod key;
 mod newest_of_key;
+mod operand;
 mod reader;
 mod search;
 mod start;
@@ -17,6 +20,7 @@ use highwater_proto::v1;
 use highwater_proto::v1::describe_topics_result::Result as Described;
 use tokio::time::timeout;
 
+pub(crate) use self::encoder::encode;
 pub use self::field::finds_field;
 pub(crate) use self::filter::SEARCH_THREADS_MAX;
 use self::reader::Reader;

@@ -147,6 +147,7 @@ pub(crate) static ROUTES: &[Route] = &[
     route("POST", "/v1/subjects/{subject}/check", "CheckSchemaCompatibility", Json),
     route("GET", "/v1/schemas", "ListSchemaVersions", Query),
     route("GET", "/v1/schemas/lookup", "GetSchema", Query),
+    route("POST", "/v1/schemas/encode", "EncodeContent", Json).by(own!(records::encode -> EncodedContent)),
     route("POST", "/v1/schemas/import", "ImportSchemas", Json),
     route("GET", "/v1/schemas/settings", "GetSchemaSettings", Query),
     route("PATCH", "/v1/schemas/settings", "AlterSchemaSettings", Json),

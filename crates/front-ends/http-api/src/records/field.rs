@@ -1,12 +1,17 @@
-//! The condition that a JSON value has a field, as in `$.customer.id = 42`. What it does not understand is an error,
-//! because it would otherwise look like a topic without a match.
+//! Conditions on the fields of a JSON value, as in `$.customer.id = 42 and $.total > 9`. What this does not understand is
+//! an error, because it would otherwise look like a topic without a match.
 
+use std::cmp::Ordering;
+
+use highwater_schemas::Schema;
 use highwater_types::text_file::bytes_as_utf8;
 use serde::de::IgnoredAny;
-use serde_json::Value;
 
-use crate::json_text::{count_values, items, members};
+use super::operand::{Operand, tree, unquoted};
+use crate::json_text::{items, members};
 
+/// Each is a pass over the value.
+const CONDITIONS_MAX: usize = 16;
 /// Each level is a pass over its part of the text. Parsers of JSON have about the same limit.
 const DEPTH_MAX: usize = 128;
 /// A name can contain these, as in `service.name` or `tags[]`. It is then split like a path.
@@ -14,31 +19,49 @@ const SEPARATORS: [char; 3] = ['.', '[', ']'];
 /// The step that stands for every member or item.
 const ANY: &str = "*";
 
-pub(super) struct Field {
-    steps: Vec<String>,
-    /// The ways to read the wanted value: as it stands, and without its spaces, quotes and the second `=`.
-    texts: [String; 2],
-    number: Option<Decimal>,
-    /// An object or a list, with its number of values.
-    tree: Option<(Value, usize)>,
-    ignores_case: bool,
+/// Conditions that must all hold.
+pub(super) struct Fields(Vec<Field>);
+
+/// A value to look at.
+pub(super) struct Content<'a> {
+    /// Its JSON, and perhaps the same with its dates and times in their other form.
+    pub(super) forms: &'a [&'a [u8]],
+    /// Set if a schema has made the JSON.
+    pub(super) schema: Option<&'a Schema>,
 }
 
-/// A number that is the same however it is written, and that is never rounded.
-#[derive(PartialEq, Eq)]
-struct Decimal {
-    is_negative: bool,
-    /// Without zeros at either end.
-    digits: String,
-    exponent: i64,
+struct Field {
+    steps: Vec<String>,
+    operator: Operator,
+    operand: Operand,
 }
+
+#[derive(Clone, Copy, PartialEq)]
+enum Operator {
+    Equal,
+    NotEqual,
+    Order(Ordering),
+    OrderOrEqual(Ordering),
+}
+
+/// The longer ones come first.
+const OPERATORS: [(&str, Operator); 7] = [
+    ("!=", Operator::NotEqual),
+    ("<>", Operator::NotEqual),
+    ("<=", Operator::OrderOrEqual(Ordering::Less)),
+    (">=", Operator::OrderOrEqual(Ordering::Greater)),
+    ("<", Operator::Order(Ordering::Less)),
+    (">", Operator::Order(Ordering::Greater)),
+    ("=", Operator::Equal),
+];
+const SIGNS: [char; 3] = ['=', '<', '>'];
 
 /// Returns whether a condition is understood and holds for a value. For fuzzers.
 pub fn finds_field(condition: &str, json: &[u8]) -> bool {
-    Field::parse(condition).is_ok_and(|field| field.is_in(json))
+    Fields::parse(condition).is_ok_and(|fields| fields.are_in(&Content { forms: &[json], schema: None }))
 }
 
-impl Field {
+impl Fields {
     /// Returns whether a text begins like a JSONPath. A name such as `$oid` does not.
     pub(super) fn has_root(text: &str) -> bool {
         text.starts_with("$.") || text.starts_with("$[")
@@ -56,55 +79,101 @@ impl Field {
     }
 
     /// The error says what to write instead.
-    pub(super) fn parse(condition: &str) -> Result<Self, &'static str> {
-        const ONLY_EQUALITY: &str = "a field can only be compared with =, as in $.customer.id = 42";
-        let (path, raw) = split_at_equals(condition).ok_or(ONLY_EQUALITY)?;
-        let value = raw.strip_prefix('=').unwrap_or(raw).trim();
-        let is_pattern = ["~ ", "~\"", "~'"].iter().any(|start| raw.starts_with(start));
-        if is_pattern || path.trim_end().ends_with(['!', '<', '>', '~']) {
-            return Err(ONLY_EQUALITY);
+    pub(super) fn parse(mut rest: &str) -> Result<Self, &'static str> {
+        let mut fields = Vec::new();
+        while fields.len() < CONDITIONS_MAX {
+            let (path, operator, after) = split_at_operator(rest).ok_or(COMPARISONS)?;
+            if split_at_joint(after, [" or ", "||"]).is_some() {
+                return Err(
+                    "conditions can only be joined by 'and'; if that is a value, put it in double quotes",
+                );
+            }
+            let Some((raw, next)) = split_at_joint(after, [" and ", "&&"]) else {
+                fields.push(Field::parse(path, operator, after)?);
+                return Ok(Self(fields));
+            };
+            fields.push(Field::parse(path, operator, raw)?);
+            rest = next;
         }
-        let quoted = unquoted(value);
-        let tree = serde_json::from_str::<Value>(value).ok().filter(|tree| tree.is_object() || tree.is_array());
-        if quoted.is_none() && tree.is_none() && has_second_condition(value) {
-            return Err(
-                "it takes one condition; if all after the first = is the value, put that in double quotes",
-            );
-        }
-        // Without a root, such a value is taken as it stands, as in `formula==1+1`.
-        let is_odd = value.starts_with(['=', '<', '>', '~', '"', '\'']) || value.contains("$.");
-        if Self::has_root(path.trim_start()) && quoted.is_none() && tree.is_none() && is_odd {
-            return Err("it takes one path, = and one value, which needs double quotes if it has such signs");
-        }
-        let text = quoted.unwrap_or_else(|| value.to_owned());
-        Ok(Self {
-            steps: parse_path(path.trim())?,
-            number: Decimal::parse(&text),
-            tree: tree.map(|tree| (tree, count_values(value.as_bytes()))),
-            texts: [raw.to_owned(), text],
-            ignores_case: false,
-        })
+        Err("it joins too many conditions")
     }
 
     /// Lets strings match in any case. Names still have to be exact.
     pub(super) fn in_any_case(self) -> Self {
-        Self { texts: self.texts.map(|text| text.to_lowercase()), ignores_case: true, ..self }
+        Self(self.0.into_iter().map(|field| Field { operand: field.operand.in_any_case(), ..field }).collect())
     }
 
-    pub(super) fn is_in(&self, value: &[u8]) -> bool {
-        let json = bytes_as_utf8(value);
-        self.is_at(json.trim_ascii(), &self.steps, DEPTH_MAX)
-            && serde_json::from_slice::<IgnoredAny>(&json).is_ok()
+    pub(super) fn are_in(&self, content: &Content<'_>) -> bool {
+        let forms: Vec<_> = content.forms.iter().map(|form| bytes_as_utf8(form)).collect();
+        let has = |steps: &[String], holds: &dyn Fn(&[u8]) -> bool| {
+            let walk = Walk { holds, schema: content.schema };
+            forms.iter().any(|json| walk.finds(json.trim_ascii(), steps, DEPTH_MAX))
+        };
+        let all_hold = self.0.iter().all(|Field { steps, operator, operand }| {
+            let is_equal =
+                |json: &[u8]| operand.equals(json) || (content.schema.is_some() && operand.spans(json));
+            match *operator {
+                Operator::Equal => has(steps, &is_equal),
+                Operator::NotEqual => has(steps, &|_| true) && !has(steps, &is_equal),
+                Operator::Order(order) => has(steps, &|json| operand.order_of(json) == Some(order)),
+                Operator::OrderOrEqual(order) => has(steps, &|json| {
+                    operand.order_of(json).is_some_and(|found| found != order.reverse()) || operand.spans(json)
+                }),
+            }
+        });
+        all_hold && forms.iter().all(|json| serde_json::from_slice::<IgnoredAny>(json).is_ok())
     }
+}
 
+const COMPARISONS: &str = "a field is compared by =, !=, <, <=, > or >=, as in $.customer.id = 42";
+
+impl Field {
+    fn parse(path: &str, operator: Operator, raw: &str) -> Result<Self, &'static str> {
+        let is_equality = operator == Operator::Equal;
+        let value = raw.strip_prefix('=').filter(|_| is_equality).unwrap_or(raw).trim();
+        let is_pattern = ["~ ", "~\"", "~'"].iter().any(|start| raw.starts_with(start));
+        if is_pattern || path.trim_end().ends_with(['!', '~']) {
+            return Err(COMPARISONS);
+        }
+        let is_tree = tree(value).is_some();
+        if !is_equality && (value.is_empty() || (is_tree && operator != Operator::NotEqual)) {
+            return Err("it needs a number, a time or a text to compare with");
+        }
+        let is_odd = value.starts_with(['=', '<', '>', '~', '"', '\'']) || value.contains("$.");
+        // Without a root, any value is taken as it stands, as in `formula==1+1`.
+        let is_refused = if is_equality {
+            is_odd && Fields::has_root(path.trim_start())
+        } else {
+            is_odd || value.contains(SIGNS)
+        };
+        if is_refused && !is_tree && unquoted(value).is_none() {
+            return Err(
+                "it takes one path, one sign and one value, which needs double quotes if it has such signs",
+            );
+        }
+        Ok(Self { steps: parse_path(path.trim())?, operator, operand: Operand::new(raw, value) })
+    }
+}
+
+/// Looks for a value at the end of a path.
+struct Walk<'a> {
+    holds: &'a dyn Fn(&[u8]) -> bool,
+    schema: Option<&'a Schema>,
+}
+
+impl Walk<'_> {
     /// Visits each part of the text at most once.
-    fn is_at(&self, json: &[u8], steps: &[String], depth_left: usize) -> bool {
+    fn finds(&self, json: &[u8], steps: &[String], depth_left: usize) -> bool {
         let Some(depth_left) = depth_left.checked_sub(1) else { return false };
-        let is_below = |json, steps| self.is_at(json, steps, depth_left);
+        let is_below = |json, steps| self.finds(json, steps, depth_left);
         match (json.first(), steps) {
-            (_, []) if self.equals(json) => true,
-            (Some(b'{'), [step, rest @ ..]) => members(json).any(|(name, value)| {
-                let rest = if step == ANY { Some(rest) } else { steps_after(&name, steps) };
+            (_, []) if (self.holds)(json) => true,
+            (Some(b'{'), []) if self.schema.is_none() => false,
+            (Some(b'{'), _) => members(json).any(|(name, value)| {
+                let rest = match steps {
+                    [step, rest @ ..] if step == ANY => Some(rest),
+                    _ => steps_after(&name, steps).or_else(|| self.steps_in_wrapper(json, &name, steps)),
+                };
                 rest.is_some_and(|rest| is_below(value, rest))
             }),
             (Some(b'['), [step, rest @ ..]) if step == ANY => items(json).any(|item| is_below(item, rest)),
@@ -117,58 +186,45 @@ impl Field {
         }
     }
 
-    fn equals(&self, json: &[u8]) -> bool {
-        let [_, text] = &self.texts;
-        match json.first() {
-            Some(b'"') => serde_json::from_slice::<String>(json).is_ok_and(|found| {
-                self.texts.contains(&if self.ignores_case { found.to_lowercase() } else { found })
-            }),
-            // Only a value as small as the wanted one is parsed.
-            Some(b'{' | b'[') => self.tree.as_ref().is_some_and(|(tree, values)| {
-                count_values(json) <= *values
-                    && serde_json::from_slice::<Value>(json).is_ok_and(|found| found == *tree)
-            }),
-            _ if self.number.is_some() => str::from_utf8(json).ok().and_then(Decimal::parse) == self.number,
-            // Python prints `True`.
-            _ => json.eq_ignore_ascii_case(text.as_bytes()),
-        }
+    /// A path need not name the branch of a union, or can name it without its namespace.
+    fn steps_in_wrapper<'s>(&self, object: &[u8], name: &str, steps: &'s [String]) -> Option<&'s [String]> {
+        let is_wrapper = self.schema?.has_branch(name) && items(object).nth(1).is_none();
+        is_wrapper.then(|| steps_after(name.rsplit('.').next().unwrap_or(name), steps).unwrap_or(steps))
     }
 }
 
-/// Returns the text between a pair of quotes. Double quotes have the escapes of JSON.
-pub(super) fn unquoted(text: &str) -> Option<String> {
-    let between = |open: char, close: char| {
-        let inner = text.strip_prefix(open)?.strip_suffix(close)?;
-        (!inner.contains(close)).then(|| inner.to_owned())
-    };
-    // Chat programs and word processors make quotes curly.
-    let literal =
-        || [('"', '"'), ('\'', '\''), ('“', '”')].into_iter().find_map(|(open, close)| between(open, close));
-    serde_json::from_str(text).ok().or_else(literal)
-}
-
-/// Splits at the first `=` outside of brackets.
-fn split_at_equals(condition: &str) -> Option<(&str, &str)> {
+/// Splits at the first operator outside of brackets.
+fn split_at_operator(condition: &str) -> Option<(&str, Operator, &str)> {
     let mut is_in_brackets = false;
-    let at = condition.find(|character: char| {
+    condition.char_indices().find_map(|(at, character)| {
         is_in_brackets = character == '[' || (is_in_brackets && character != ']');
-        character == '=' && !is_in_brackets
-    })?;
-    Some((&condition[..at], &condition[at + 1..]))
+        let (path, rest) = condition.split_at(at);
+        let mut operators = OPERATORS.iter().filter(|_| !is_in_brackets);
+        operators.find_map(|(sign, operator)| Some((path, *operator, rest.strip_prefix(sign)?)))
+    })
 }
 
-/// A longer text before the `and`, such as a statement in SQL, is a value.
-fn has_second_condition(value: &str) -> bool {
-    let value = value.to_lowercase();
-    let is_one_value = |first: &str| !first.contains(' ') || unquoted(first).is_some();
-    let joins = |(first, rest): (&str, &str)| is_one_value(first.trim()) && rest.contains(['=', '<', '>']);
-    [" and ", " or ", "&&", "||"].into_iter().filter_map(|joint| value.split_once(joint)).any(joins)
+/// Splits what follows an operator into a value and the next condition. A longer text with signs of its own, such as a
+/// statement in SQL, is one value.
+fn split_at_joint<'a>(text: &'a str, joints: [&str; 2]) -> Option<(&'a str, &'a str)> {
+    let is_one_value = |value: &str| match value.starts_with(['"', '\'', '“', '{', '[']) {
+        true => unquoted(value).is_some() || tree(value).is_some(),
+        false => !value.contains(' ') || !value.contains(SIGNS),
+    };
+    let lowercase = text.to_ascii_lowercase();
+    let found = joints.into_iter().flat_map(|joint| lowercase.match_indices(joint).take(CONDITIONS_MAX));
+    let splits = found.map(|(at, joint)| (&text[..at], &text[at + joint.len()..]));
+    splits
+        .filter(|(value, next)| {
+            is_one_value(value.strip_prefix('=').unwrap_or(value).trim()) && next.contains(SIGNS)
+        })
+        .min_by_key(|(value, _)| value.len())
 }
 
 fn parse_path(path: &str) -> Result<Vec<String>, &'static str> {
     const PATHS: &str =
         r#"a path has only names, indexes and *, as in $.items[0].id, items[*].id or ["a name"]"#;
-    let path = if Field::has_root(path) { &path[1..] } else { path };
+    let path = if Fields::has_root(path) { &path[1..] } else { path };
     if path.contains("..") {
         return Err(PATHS);
     }
@@ -200,24 +256,6 @@ fn steps_after<'a>(name: &str, steps: &'a [String]) -> Option<&'a [String]> {
     words(name).try_fold(steps, |steps, word| {
         steps.split_first().filter(|(step, _)| *step == word).map(|(_, rest)| rest)
     })
-}
-
-impl Decimal {
-    fn parse(text: &str) -> Option<Self> {
-        let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-        let unsigned = mantissa.strip_prefix('-').unwrap_or(mantissa);
-        let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
-        let all = [whole, fraction].concat();
-        if all.is_empty() || !all.bytes().all(|byte| byte.is_ascii_digit()) {
-            return None;
-        }
-        let zeros = all.len() - all.trim_end_matches('0').len();
-        let exponent = i64::from(exponent.parse::<i32>().ok()?) + zeros as i64 - fraction.len() as i64;
-        Some(match all.trim_matches('0') {
-            "" => Self { is_negative: false, digits: String::new(), exponent: 0 },
-            digits => Self { is_negative: mantissa.starts_with('-'), digits: digits.to_owned(), exponent },
-        })
-    }
 }
 
 #[cfg(test)]
@@ -271,9 +309,41 @@ mod tests {
             "items[1].id=1",
             "customer=42",
         ] {
-            assert!(!Field::parse(condition).expect(condition).is_in(ORDER), "{condition}");
+            assert!(Fields::parse(condition).is_ok() && !finds_field(condition, ORDER), "{condition}");
         }
         assert!(!finds_field("a=1", br#"{"a": 1} and more"#));
+    }
+
+    #[test]
+    fn numbers_times_and_texts_have_an_order_and_conditions_can_be_joined() {
+        let json = br#"{"total": 10.0, "debt": -2.5, "zero": 0, "id": "9007199254740993", "name": "Jo and Al",
+            "at": "2026-05-01T12:00:30Z", "opens": "08:30:00", "sizes": [1, 7], "note": null}"#;
+        for (condition, holds) in [
+            ("total > 9.99", true),
+            ("total>10", false),
+            ("total >= 1e1 AND total<=10", true),
+            ("debt < -2 && debt > -10 and debt < 0.1", true),
+            ("zero < 0.001 and zero > -0.001", true),
+            ("id > 9007199254740992", true),
+            ("name > Ja and name < 'K'", true),
+            ("name > 5", false),
+            ("note < 5", false),
+            ("$.at > 2026-05-01 12:00 and $.at < 2026-05-01T14:01+02:00", true),
+            ("at <= 2026-05-01 and at >= 2026-05-01", true),
+            ("at < 2026-05-01", false),
+            ("opens < 09:00 and opens > 08:29:59.5", true),
+            ("opens < 2026-05-01", false),
+            ("sizes > 5 and sizes < 5", true),
+            ("total != 9 and note <> 1", true),
+            ("sizes != 7", false),
+            ("missing != 7", false),
+            (r#"name = "Jo and Al" and total = 10"#, true),
+            ("name = Jo and Al", true),
+            ("total = 10 and debt = 1", false),
+        ] {
+            assert!(Fields::parse(condition).is_ok(), "{condition}");
+            assert_eq!(finds_field(condition, json), holds, "{condition}");
+        }
     }
 
     #[test]
@@ -281,12 +351,13 @@ mod tests {
         for condition in [
             "customer.id",
             "=42",
-            "total > 5",
-            "total >= 5",
-            "total != 5",
+            "total >",
+            "total > [5]",
+            "5 < total < 20",
             "name =~ 'M.*'",
-            "a=1 AND b=2",
-            r#"a="x" && b="y""#,
+            "a=1 OR b=2",
+            r#"a="x" || b="y""#,
+            "a=1 and b=2 or c=3",
             "$.id === 42",
             "$.total => 10",
             r#"$.name = "tea"#,
@@ -297,7 +368,7 @@ mod tests {
             "items[0:2].id=1",
             "items[0=1",
         ] {
-            assert!(Field::parse(condition).is_err(), "{condition}");
+            assert!(Fields::parse(condition).is_err(), "{condition}");
         }
     }
 

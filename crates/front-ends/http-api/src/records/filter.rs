@@ -8,7 +8,9 @@ use highwater_proto::v1;
 use highwater_schemas::Part;
 use regex::bytes::{Regex, RegexBuilder};
 
-use super::field::{Field, unquoted};
+use super::decoder::{Decoded, Source};
+use super::field::{Content, Fields};
+use super::operand::unquoted;
 use crate::failure::Failure;
 use crate::json_text::{unescaped, without_spaces};
 
@@ -27,8 +29,8 @@ pub(super) struct Filter(Vec<Condition>);
 /// A record, with the JSON of the parts that were decoded.
 pub(super) struct Candidate<'a> {
     pub(super) record: &'a v1::Record,
-    pub(super) key_json: Option<String>,
-    pub(super) value_json: Option<String>,
+    pub(super) key: Option<Decoded<'a>>,
+    pub(super) value: Option<Decoded<'a>>,
 }
 
 enum Condition {
@@ -36,9 +38,9 @@ enum Condition {
     StoredKey(Bytes),
     /// Matches in the key, the value or a header.
     Pattern(Regex),
-    Field(Field),
+    Field(Fields),
     /// What a person has typed can be both.
-    Either(Regex, Field),
+    Either(Regex, Fields),
 }
 
 impl Filter {
@@ -62,7 +64,7 @@ impl Filter {
             conditions.push(Condition::Pattern(compile("regex", regex)?));
         }
         if !field.is_empty() {
-            conditions.push(Condition::Field(Field::parse(field).map_err(|cause| unusable("field", cause))?));
+            conditions.push(Condition::Field(Fields::parse(field).map_err(|cause| unusable("field", cause))?));
         }
         if !search.trim().is_empty() {
             conditions.push(Condition::of_search(search.trim())?);
@@ -97,31 +99,42 @@ impl Candidate<'_> {
             without_spaces(json.as_bytes()).eq(without_spaces(key.as_bytes()))
                 || serde_json::from_str::<String>(json).is_ok_and(|text| text == key)
         };
-        self.record.key.as_deref() == Some(key.as_bytes()) || self.key_json.as_deref().is_some_and(is_same)
+        self.record.key.as_deref() == Some(key.as_bytes()) || forms(&self.key).any(is_same)
     }
 
-    fn has_field(&self, field: &Field) -> bool {
-        let json = self.value_json.as_deref().map(str::as_bytes).or(self.record.value.as_deref());
-        json.is_some_and(|json| field.is_in(json))
+    fn has_field(&self, fields: &Fields) -> bool {
+        let Some(Decoded { source, .. }) = &self.value else {
+            let stored = self.record.value.as_deref();
+            return stored.is_some_and(|json| fields.are_in(&Content { forms: &[json], schema: None }));
+        };
+        let schema = match source {
+            Source::Schema(_, schema) => Some(*schema),
+            Source::Plain(_) => None,
+        };
+        fields.are_in(&Content { forms: &Vec::from_iter(forms(&self.value).map(str::as_bytes)), schema })
     }
 
     fn has_pattern(&self, pattern: &Regex) -> bool {
         let v1::Record { key, value, headers, .. } = self.record;
         let headers = headers.iter().flat_map(|header| [Some(header.key.as_bytes()), header.value.as_deref()]);
         let stored = [key.as_deref(), value.as_deref()].into_iter().chain(headers).flatten();
-        let decoded = self.key_json.iter().chain(&self.value_json).map(String::as_bytes);
+        let decoded = forms(&self.key).chain(forms(&self.value)).map(str::as_bytes);
         decoded.chain(stored).any(|text| is_in_text(pattern, text, ESCAPE_LEVELS_MAX))
     }
 }
 
+fn forms<'a>(decoded: &'a Option<Decoded<'_>>) -> impl Iterator<Item = &'a str> {
+    decoded.iter().flat_map(|decoded| [Some(&*decoded.json), decoded.other_json.as_deref()]).flatten()
+}
+
 impl Condition {
     fn of_search(typed: &str) -> Result<Self, Failure> {
-        let field = Field::parse(typed);
-        if Field::has_root(typed) {
+        let field = Fields::parse(typed);
+        if Fields::has_root(typed) {
             return field.map(Self::Field).map_err(|cause| unusable("search", cause));
         }
         if let Err(cause) = field
-            && Field::is_comparison(typed)
+            && Fields::is_comparison(typed)
         {
             return Err(unusable(
                 "search",
@@ -182,7 +195,7 @@ mod tests {
         let request = v1::ReadRecordsRequest { search: search.to_owned(), ..Default::default() };
         let filter = Filter::compile(&request).expect(search);
         let record = v1::Record { value: Some(value.into()), ..Default::default() };
-        filter.matches(&Candidate { record: &record, key_json: None, value_json: None })
+        filter.matches(&Candidate { record: &record, key: None, value: None })
     }
 
     #[test]
@@ -197,6 +210,7 @@ mod tests {
             "$.customer.id = 42",
             "customer.id=42",
             "status=failed",
+            "customer.id > 5 and status = failed",
             r#""city": "Köln""#,
         ] {
             assert!(finds(typed, order), "{typed}");
@@ -210,7 +224,7 @@ mod tests {
 
     #[test]
     fn a_comparison_that_is_not_understood_is_not_searched_as_text() {
-        for typed in ["amount > 100", "customer.id != 42", "status = FAILED and id = 4", "$.customer"] {
+        for typed in ["amount >> 100", "status = FAILED or id = 4", "$.customer"] {
             assert!(Condition::of_search(typed).is_err(), "{typed}");
         }
     }

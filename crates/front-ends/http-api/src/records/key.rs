@@ -52,7 +52,8 @@ impl WantedKey {
     ) -> Option<KeyFilter> {
         let key = self.key.clone()?;
         // The JSON of a decoded key can come from other bytes, in any partition.
-        let names_bytes = !request.decode || request.key.is_none();
+        let is_decoded = request.key_decoder != "none" && (request.decode || !request.key_decoder.is_empty());
+        let names_bytes = !is_decoded || request.key.is_none();
         let finds_the_same =
             names_bytes && request.partitions.is_empty() && session.cluster().is_keyed(&request.topic);
         (self.demands_index || finds_the_same).then_some(KeyFilter { key, only_latest: self.only_latest })

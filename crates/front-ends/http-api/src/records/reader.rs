@@ -15,6 +15,7 @@ use highwater_gateway::forward::Origin;
 use highwater_proto::v1;
 
 use super::decoder::decode_page;
+use super::decoder_choice::Choices;
 use super::key::WantedKey;
 use super::newest_of_key::NewestOfKey;
 use super::search::Search;
@@ -31,6 +32,7 @@ pub(super) struct Reader {
     pub(super) caller: Caller,
     /// Its cursor is the position after the last returned page.
     request: v1::ReadRecordsRequest,
+    decoders: Option<Choices>,
     search: Option<Arc<Search>>,
     /// `None` after a page was discarded.
     source: Option<Source>,
@@ -53,6 +55,7 @@ impl Reader {
             0 => PAGE_RECORDS_DEFAULT,
             limit => at_most("limit", limit, PAGE_RECORDS_MAX)?,
         };
+        let decoders = Choices::of(&request)?;
         let source = Source::open(&caller, &request).await?;
         request.cursor = source.cursor();
         if source.has_key() {
@@ -60,8 +63,8 @@ impl Reader {
             (request.key, request.key_base64) = (None, None);
             (request.only_key, request.only_latest) = (false, false);
         }
-        let search = Search::of(&caller, &request).await?;
-        Ok(Self { caller, request, search, source: Some(source) })
+        let search = Search::of(&caller, &request, decoders).await?;
+        Ok(Self { caller, request, decoders, search, source: Some(source) })
     }
 
     pub(super) fn cursor(&self) -> String {
@@ -86,9 +89,9 @@ impl Reader {
             let (mut page, cursor) = read?;
             let stored = std::mem::take(&mut page.records);
             let count = stored.len();
-            let records = match self.request.decode {
-                true => decode_page(&self.caller, stored).await,
-                false => stored.into_iter().map(record_to_json).collect(),
+            let records = match self.decoders {
+                Some(choices) => decode_page(&self.caller, choices, stored).await,
+                None => stored.into_iter().map(record_to_json).collect(),
             };
             if records.len() == count {
                 self.request.cursor.clone_from(&cursor);

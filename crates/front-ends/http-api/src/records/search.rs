@@ -14,7 +14,8 @@ use highwater_types::ErrorCode;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::decoder::{Decoder, Undecoded};
+use super::decoder::{Decoder, Purpose, Undecoded};
+use super::decoder_choice::Choices;
 use super::filter::{Candidate, Filter};
 use crate::caller::Caller;
 use crate::failure::Failure;
@@ -22,7 +23,7 @@ use crate::failure::Failure;
 pub(super) struct Search {
     caller: Caller,
     filter: Filter,
-    decodes: bool,
+    decoders: Option<Choices>,
     gaps: Mutex<Gaps>,
 }
 
@@ -38,9 +39,9 @@ impl Search {
     pub(super) async fn of(
         caller: &Caller,
         request: &v1::ReadRecordsRequest,
+        decoders: Option<Choices>,
     ) -> Result<Option<Arc<Self>>, Failure> {
-        let search =
-            |filter| Self { caller: caller.clone(), filter, decodes: request.decode, gaps: Mutex::default() };
+        let search = |filter| Self { caller: caller.clone(), filter, decoders, gaps: Mutex::default() };
         Ok(Filter::of(request).await?.map(search).map(Arc::new))
     }
 
@@ -63,8 +64,8 @@ impl Search {
         deadline: Instant,
     ) -> (Vec<v1::Record>, Vec<bool>) {
         let mut decoder = None;
-        if self.decodes && self.gaps.lock().outage.is_none() {
-            let decoder = decoder.insert(Decoder::for_records(&self.caller, &records).await);
+        if let Some(choices) = self.decoders.filter(|_| self.gaps.lock().outage.is_none()) {
+            let decoder = decoder.insert(Decoder::for_records(&self.caller, choices, &records).await);
             self.gaps.lock().outage = decoder.outage.take();
         }
         if self.gaps.lock().outage.is_some() {
@@ -90,21 +91,16 @@ impl Search {
     }
 
     fn matches(&self, record: &v1::Record, decoder: Option<&Decoder>) -> bool {
-        let [key_json, value_json] = [Part::Key, Part::Value].map(|part| {
-            let decoded = decoder.filter(|_| self.filter.looks_at(part))?.decode(record, part)?;
-            decoded.inspect_err(|reason| self.warn(record, part, reason)).ok().map(|(_, json)| json)
+        let [key, value] = [Part::Key, Part::Value].map(|part| {
+            let decoded =
+                decoder.filter(|_| self.filter.looks_at(part))?.decode(record, part, Purpose::Search)?;
+            decoded.inspect_err(|reason| self.warn(part, reason)).ok()
         });
-        self.filter.matches(&Candidate { record, key_json, value_json })
+        self.filter.matches(&Candidate { record, key, value })
     }
 
-    fn warn(&self, record: &v1::Record, part: Part, reason: &Undecoded<'_>) {
-        // A key of Kafka's `LongSerializer` starts with zero too, and would cause a warning in each search.
-        let may_be_integer = part == Part::Key
-            && record.key.as_ref().is_some_and(|key| key.len() == size_of::<i64>())
-            && !matches!(reason, Undecoded::NoSchema(error) if error.code != ErrorCode::UnknownSchema);
-        if !may_be_integer {
-            let describe = || format!("at least one {part} was searched only as bytes: {reason}");
-            self.gaps.lock().warning.get_or_insert_with(describe);
-        }
+    fn warn(&self, part: Part, reason: &Undecoded<'_>) {
+        let describe = || format!("at least one {part} was searched only as bytes: {reason}");
+        self.gaps.lock().warning.get_or_insert_with(describe);
     }
 }
