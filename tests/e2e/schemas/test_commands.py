@@ -147,6 +147,18 @@ def test_integer_keys_cost_few_calls_and_do_not_hide_a_schema_that_gets_their_id
     assert json.loads(reader.finish().splitlines()[-1])["value"] == {"id": 2, "note": "new"}
 
 
+def test_integer_keys_are_printed_as_numbers_and_an_ambiguous_message_only_by_choice(node):
+    text = 'syntax = "proto3"; message M { map<bool, bool> m = 1; message A { int32 a = 1; } message B { int32 b = 1; } }'
+    value = prefix(register(node, "nested-value", text)) + bytes([4, 0, 2, 8, 7])
+    # This key would fit the schema of other values.
+    large = prefix(register(node, "short-value", f"/* Avro can have comments. */ {record_schema('Short')}")) + b"\x80\x80\1"
+    node.create_topic("nested", 1)
+    node.run("produce nested --format=json", input="".join(raw_line(value, key) for key in [(77).to_bytes(8), large]))
+    done = node.attempt("consume nested --from earliest --until-end --decode -K: --map-entries=counted")
+    assert (done.stdout, done.stderr) == (f'77:{{"a":7}}\n{int.from_bytes(large)}:{{"a":7}}\n', "")
+    assert all("M.B or M.A" in record["value_decode_error"] for record in decoded(node, "nested"))
+
+
 def test_a_registry_without_a_leader_makes_no_record_undecodable(tmp_path):
     with Cluster(tmp_path, 3) as nodes:
         known = register(nodes, "lonely", record_schema("Lonely"))

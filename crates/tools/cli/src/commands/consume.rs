@@ -26,7 +26,7 @@ use crate::output::{StdoutWatch, warn_of_held_back};
 use crate::retry_notice::RetryNotice;
 use crate::runtime::Command;
 use range::{StartPoint, StopConditions};
-use record_decoder::RecordDecoder;
+use record_decoder::{MapEntriesArg, RecordDecoder};
 use record_printer::RecordPrinter;
 
 pub use record_printer::JsonRecord;
@@ -90,6 +90,10 @@ pub struct ConsumeArgs {
     /// reason on stderr, or in the object with --format json
     #[arg(long)]
     decode: bool,
+    /// With --decode: whether the producer counts the entries of maps in the index of a nested Protobuf message
+    /// [default: such a record is not decoded if it fits several messages]
+    #[arg(long, value_enum, value_name = "HOW", requires = "decode")]
+    map_entries: Option<MapEntriesArg>,
     #[command(flatten)]
     printer: RecordPrinter,
 }
@@ -110,7 +114,12 @@ async fn consume(mut args: ConsumeArgs, client: &Client, format: OutputFormat) -
     args.printer = args.printer.for_stdout()?;
     if args.decode {
         let retry_for = args.membership.group.is_none().then_some(args.retry_for);
-        args.printer.decode_with(RecordDecoder::new(client.admin(), args.topic.clone(), retry_for));
+        args.printer.decode_with(RecordDecoder::new(
+            client.admin(),
+            args.topic.clone(),
+            retry_for,
+            args.map_entries,
+        ));
     }
     if let Some(group) = args.membership.group.clone() {
         return group::run(args, group, client).await;

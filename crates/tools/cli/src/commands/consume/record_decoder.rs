@@ -5,8 +5,9 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
-use highwater_client::{Admin, ErrorCode, Record};
-use highwater_schemas::{Frame, FrameError, Part, SchemaId, SchemaRef};
+use clap::ValueEnum;
+use highwater_client::{Admin, ErrorCode, Record, v1};
+use highwater_schemas::{Frame, FrameError, MapEntries, Part, Reading, SchemaId, SchemaRef, integer_key};
 use highwater_types::PartitionIndex;
 use tokio::time::{Instant, sleep};
 
@@ -28,11 +29,23 @@ pub(super) struct RecordDecoder {
     topic: String,
     /// `None` waits for the registry for ever.
     retry_for: Option<Duration>,
+    reading: Reading,
+    /// For the schemas that keys name which look like integers: whether all their subjects are for values. `None` until
+    /// that is loaded.
+    is_for_values: HashMap<SchemaRef, Option<bool>>,
     /// Each schema, or the reason why it will never decode a record.
     cache: HashMap<SchemaRef, Result<RegisteredSchema, String>>,
     cache_bytes: usize,
     /// Exists once a record has named an unknown schema.
     list: Option<SchemaList>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(super) enum MapEntriesArg {
+    /// Java, Python and Go
+    Counted,
+    /// JavaScript, also KafkaJS, and Java with normalize.schemas
+    Skipped,
 }
 
 /// How to show a key or a value.
@@ -50,8 +63,27 @@ pub(super) enum Decoded {
 }
 
 impl RecordDecoder {
-    pub(super) fn new(admin: Admin, topic: String, retry_for: Option<Duration>) -> Self {
-        Self { admin, topic, retry_for, cache: HashMap::new(), cache_bytes: 0, list: None }
+    pub(super) fn new(
+        admin: Admin,
+        topic: String,
+        retry_for: Option<Duration>,
+        maps: Option<MapEntriesArg>,
+    ) -> Self {
+        let map_entries = maps.map(|maps| match maps {
+            MapEntriesArg::Counted => MapEntries::Counted,
+            MapEntriesArg::Skipped => MapEntries::Skipped,
+        });
+        let reading = Reading { map_entries, ..Reading::default() };
+        Self {
+            admin,
+            topic,
+            retry_for,
+            reading,
+            is_for_values: HashMap::new(),
+            cache: HashMap::new(),
+            cache_bytes: 0,
+            list: None,
+        }
     }
 
     /// Returns the schemas that must be loaded before these parts of the records are decoded.
@@ -70,6 +102,13 @@ impl RecordDecoder {
             let named = parts.iter().filter_map(|part| Some(frame(record, *part)?.ok()?.schema));
             let uncached = named.filter(|name| !self.cache.contains_key(name));
             missing.extend(uncached.filter(|name| list.is_none_or(|list| list.contains(*name))));
+            if parts.contains(&Part::Key)
+                && let (Some(_), Some(Ok(Frame { schema, .. }))) = (integer(record), frame(record, Part::Key))
+                && (missing.contains(&schema) || self.cache.get(&schema).is_some_and(Result::is_ok))
+                && self.is_for_values.entry(schema).or_default().is_none()
+            {
+                missing.insert(schema);
+            }
         }
         missing
     }
@@ -96,8 +135,13 @@ impl RecordDecoder {
             Some(Err(error)) => return Decoded::Failed { reason: error.to_string() },
             Some(Ok(frame)) => frame,
         };
+        let may_be_integer = part == Part::Key && integer(record).is_some();
         let reason = match self.cache.get(&frame.schema) {
-            Some(Ok(RegisteredSchema { id, schema })) => match schema.decode(&frame, Default::default()) {
+            // Each integer from 2^24 on names some id, and its last three bytes can fit that schema by chance.
+            Some(Ok(_)) if may_be_integer && self.is_for_values.get(&frame.schema) == Some(&Some(true)) => {
+                format!("schema {} is for values, so this is probably an integer", frame.schema)
+            }
+            Some(Ok(RegisteredSchema { id, schema })) => match schema.decode(&frame, self.reading) {
                 Ok(json) => return Decoded::Json { id: *id, json },
                 Err(error) => format!("it does not fit schema {id}: {error}"),
             },
@@ -119,6 +163,22 @@ impl RecordDecoder {
                 self.list = Some(SchemaList::fetch(&self.admin, &self.topic, self.list.as_ref()).await?);
                 is_list_current = true;
             }
+        }
+        for name in names.iter().filter(|name| self.is_for_values.contains_key(name)).collect::<Vec<_>>() {
+            let Some(Ok(RegisteredSchema { id, .. })) = self.cache.get(name) else {
+                self.is_for_values.remove(name);
+                continue;
+            };
+            let deleted = v1::DeletedSchemas::Included.into();
+            let request = v1::ListSchemaVersionsRequest { id: Some(id.0), deleted, ..Default::default() };
+            let versions = match self.admin.list_schema_versions(&request).await {
+                // It has been deleted since it was fetched.
+                Err(error) if !error.is_retriable() => Vec::new(),
+                listed => listed?,
+            };
+            let is_for_values =
+                !versions.is_empty() && versions.iter().all(|it| Part::Value.has_subject(&it.subject));
+            self.is_for_values.insert(*name, Some(is_for_values));
         }
         Ok(())
     }
@@ -142,6 +202,12 @@ impl RecordDecoder {
         self.cache.insert(name, entry);
         Ok(())
     }
+}
+
+/// Returns the number if the key looks like an integer, and no header names its schema.
+pub(super) fn integer(record: &Record) -> Option<i64> {
+    let has_header = record.headers.iter().any(|header| header.key == Part::Key.header());
+    record.key.as_deref().filter(|_| !has_header).and_then(integer_key)
 }
 
 /// Returns `None` for a null key or value.

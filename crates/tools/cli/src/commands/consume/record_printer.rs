@@ -12,7 +12,7 @@ use highwater_types::{PartitionIndex, TimestampMs};
 use serde::ser::{Error as _, Serialize, SerializeMap, SerializeSeq as _, Serializer};
 use serde_json::value::RawValue;
 
-use super::record_decoder::{Decoded, RecordDecoder};
+use super::record_decoder::{Decoded, RecordDecoder, integer};
 use crate::commands::produce::parse_separator;
 use crate::error::CliError;
 use crate::output::{escaped_bytes, say};
@@ -34,7 +34,7 @@ pub(super) struct RecordPrinter {
     escapes_controls: bool,
     #[arg(skip)]
     decoder: Option<Box<RecordDecoder>>,
-    /// Integer keys would otherwise get a warning each.
+    /// Binary keys would otherwise get a warning each.
     #[arg(skip)]
     has_warned_of_keys: bool,
 }
@@ -115,7 +115,11 @@ impl RecordPrinter {
         let key = if self.key_separator.is_some() { self.decode(record, Part::Key) } else { Decoded::Plain };
         let value = self.decode(record, Part::Value);
         let place = || format!("at offset {} of partition {partition}", record.offset);
+        let integer =
+            integer(record).filter(|_| self.decoder.is_some() && !matches!(key, Decoded::Json { .. }));
+        let digits = integer.filter(|_| self.format == RecordFormat::Value).map(|integer| integer.to_string());
         if let Decoded::Failed { reason } = &key
+            && digits.is_none()
             && !self.has_warned_of_keys
         {
             self.has_warned_of_keys = true;
@@ -127,7 +131,7 @@ impl RecordPrinter {
             say(&format!("warning: the value {} is not decoded: {reason}", place()));
         }
         if let Some(separator) = &self.key_separator {
-            out.write_all(&self.shown(record.key.as_deref(), &key))?;
+            out.write_all(&self.shown(digits.as_deref().map(str::as_bytes).or(record.key.as_deref()), &key))?;
             out.write_all(separator.as_bytes())?;
         }
         out.write_all(&self.shown(record.value.as_deref(), &value))?;
