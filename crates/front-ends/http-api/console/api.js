@@ -67,6 +67,9 @@ export const logOut = () => request("login", { method: "DELETE" });
  * @param {{topic?: string, group?: string, transactional_id?: string}} [of] @returns {Promise<Set<string>>}
  */
 export const rights = async (of) => new Set((await get(["rights"], of)).actions);
+/** Without a name, any rule counts. @param {string} subject @returns {Promise<Set<string>>} */
+export const subjectRights = async (subject) =>
+  new Set((await request(`${url(["v1", "rights"])}?${new URLSearchParams({ subject })}`)).actions);
 
 /**
  * Returns those of the topics on which all of the actions are allowed.
@@ -104,7 +107,7 @@ export const deletedTopics = () => get(["deleted-topics"]);
 export const describeTopics = (names) => get(["topic-descriptions"], { names: names.join(), include_offsets: true });
 /** @type {(name: string) => Promise<Api.TopicDescription>} */
 export const topic = (name) => get(["topics", name]);
-/** @type {(name: string, query: Query, signal: AbortSignal) => Promise<Api.RecordPage>} */
+/** @type {(name: string, query: Query, signal?: AbortSignal) => Promise<Api.RecordPage>} */
 export const records = (name, query, signal) => get(["topics", name, "records"], query, signal);
 /** @type {(name: string, queries: Api.OffsetQuery[]) => Promise<Api.ListOffsetsResponse>} */
 export const offsets = (name, queries) => select(["topics", name, "offsets"], { queries });
@@ -124,6 +127,10 @@ export const version = (subject, number) =>
   get(["subjects", subject, "versions", `${number}`], { include_deleted: true, include_referrers: true });
 /** @type {(subject: string) => Promise<Api.GetSchemaSettingsResponse>} */
 export const schemaSettings = (subject) => get(["schemas", "settings"], { subject });
+/** @type {(subject: string, definition: object) => Promise<Api.CheckSchemaCompatibilityResponse>} */
+export const checkSchema = (subject, definition) => select(["subjects", subject, "check"], { definition });
+/** @type {(schema_id: number, json: string, message?: string) => Promise<Api.EncodedContent>} */
+export const encode = (schema_id, json, message) => select(["schemas", "encode"], { schema_id, json, message });
 
 /** Returns all of them, without their texts. @param {{subject: string} | {id: string}} of */
 export async function versions(of) {

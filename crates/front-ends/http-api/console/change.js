@@ -21,12 +21,14 @@ import { button, callout, form, shell, toast } from "./widgets.js";
 
 /**
  * Returns a button that opens the dialog.
- * @param {string} text @param {() => Change} change @param {string} [style]
+ * @param {string} text @param {() => Change | Promise<Change>} change @param {string} [style]
  */
-export const action = (text, change, style) => button(text, () => ask(change()), style);
+export const action = (text, change, style) => button(text, async () => ask(await change()), style);
 
 /** @param {Change} change */
 function ask(change) {
+  // The user has pressed the button again while the change was being prepared.
+  if (document.querySelector("dialog[open]")) return;
   /** @type {Step} */
   const firstStep = change.preview ? "preview" : "run";
   let step = firstStep;

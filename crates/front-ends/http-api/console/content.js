@@ -17,14 +17,18 @@ export const INDENT_MAX = 20;
 const LINE_CHARACTERS_MAX = 200;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"(?:\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\],]+/g;
 
-/** @param {{text?: string, base64?: string}} sent - The API sends one of them. @returns {Content | undefined} */
-export function content({ text, base64 }) {
+/**
+ * @param {{text?: string, base64?: string}} sent - The API sends one of them.
+ * @param {string} [decoder] - With `text` or `hex`, the user has chosen. @returns {Content | undefined}
+ */
+export function content({ text, base64 }, decoder) {
   if (text === undefined && base64 === undefined) return undefined;
   const data = base64 ? Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0)) : new TextEncoder().encode(text);
   const decoded = text ?? new TextDecoder().decode(data);
   const hasControls = /(?![\t\n\r])\p{Cc}/u.test(decoded);
   const isInvalidUtf8 = text === undefined && decoded.includes("\ufffd");
-  return { data, text: hasControls || isInvalidUtf8 ? undefined : decoded };
+  const isBinary = decoder === "hex" || (decoder !== "text" && (hasControls || isInvalidUtf8));
+  return { data, text: isBinary ? undefined : decoded };
 }
 
 /** @param {Api.DecodedContent | undefined} decoded @returns {Content | undefined} */
@@ -64,8 +68,8 @@ export function headerList(headers) {
   return rows.length > 0 && div("", h("h3", {}, title), h("dl", { class: "facts" }, rows));
 }
 
-/** @param {string} title @param {Content | undefined} shown @param {Node} [schema] - If it was decoded. */
-export function whole(title, shown, schema) {
+/** @param {string} title @param {Content | undefined} shown @param {Node} [decoder] - If it was decoded. */
+export function whole(title, shown, decoder) {
   if (!shown) return false;
   const { data, text } = shown;
   const isCut = text === undefined ? data.length > SHOWN_BYTES_MAX : text.length > SHOWN_CHARACTERS_MAX;
@@ -76,9 +80,9 @@ export function whole(title, shown, schema) {
   const plain = () => text?.slice(0, SHOWN_CHARACTERS_MAX) ?? dump(data);
   return div("",
     div("bar",
-      h("h3", {}, title, span("muted", about, schema && [", decoded with ", schema])),
+      h("h3", {}, title, span("muted", about, decoder && [", decoded ", decoder])),
       text && button("Copy", () => copy(text), "small"),
-      button("Download", () => download(`${title.toLowerCase()}.${schema ? "json" : "bin"}`, [data]), "small")),
+      button("Download", () => download(`${title.toLowerCase()}.${decoder ? "json" : "bin"}`, [data]), "small")),
     h("pre", { class: kind, tabindex: 0 }, json || plain()));
 }
 

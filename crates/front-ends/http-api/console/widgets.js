@@ -111,6 +111,7 @@ export function form(style, submit, ...children) {
 export function field(label, name, { value, ...attributes } = {}) {
   const all = { name, autocomplete: "off", spellcheck: "false", ...attributes };
   const input = attributes.rows ? h("textarea", all) : h("input", { ...all, value });
+  if (attributes.rows && value) input.value = String(value);
   return h("label", {}, span("", label), input);
 }
 

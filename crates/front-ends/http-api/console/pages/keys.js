@@ -13,7 +13,7 @@ import { wholeValue } from "./record_row.js";
 export const KEY_SEARCHES = [
   ["key", "Key"],
   ["key_base64", "Key in base64"],
-  ["decoded_key", "Key with a schema"],
+  ["decoded_key", "Decoded key"],
 ];
 
 /** @param {Api.TopicDescription | undefined} topic */
@@ -41,7 +41,7 @@ export function historyLink(topic, { key, key_base64 }) {
 
 /** @param {string | undefined} by */
 export function noSuchKey(by) {
-  const decoded = h("a", { href: withQuery({ by: "decoded_key" }) }, "Search the keys that have a schema");
+  const decoded = h("a", { href: withQuery({ by: "decoded_key" }) }, "Search the decoded keys");
   return div("empty", "No record has this key. ", by === "key" && decoded);
 }
 

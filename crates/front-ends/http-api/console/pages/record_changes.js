@@ -2,12 +2,17 @@
 
 import { Failure, send } from "../api.js";
 import { action, lines, pairs } from "../change.js";
+import { div } from "../dom.js";
 import { jsonLine } from "../export.js";
 import { command, quoted } from "../format.js";
-import { choice, field } from "../widgets.js";
+import { callout, choice, field } from "../widgets.js";
+import { encode, encodingsOf, jsonMember } from "./encodings.js";
 import { historyLink, isKeyed } from "./keys.js";
 
 /** @import { Change, Values } from "../change.js" */
+/** @import { Encoding } from "./encodings.js" */
+
+const EXAMPLE_CHARACTERS_MAX = 300;
 
 /**
  * Returns the buttons below a record.
@@ -26,32 +31,67 @@ export function recordActions(topic, record, may, mayAnywhere) {
   ];
 }
 
-/** @param {Api.TopicDescription} topic @returns {Change} */
-export const writeRecord = (topic) => ({
-  title: "Write record",
-  effect: `All consumers of ${topic.name} will get it.`,
-  fields: [
-    field("Key", "key", { placeholder: "none" }),
-    choice("Kind", "kind", [["value", "with a value"], ["tombstone", "tombstone: a key without a value"]]),
-    field("Value", "value", { rows: 5 }),
-    field("Headers, one on each line", "headers", { rows: 2, placeholder: "name=value" }),
-    !isKeyed(topic) && field("Partition", "partition", { type: "number", min: 0, placeholder: "by the key" }),
-  ],
-  command({ key, kind, value, headers, partition }) {
-    const input = kind === "tombstone" ? jsonLine({ headers: [] }) : value;
-    const options = { format: kind === "tombstone" ? "json" : "raw", key, header: lines(headers), partition };
-    return `printf %s ${quoted(input)} | ${command("produce", [topic.name], options)}`;
-  },
-  async run({ key, kind, value, headers, partition }) {
-    if (kind === "tombstone" && (value || !key)) throw new Failure(400, "A tombstone has a key, and no value");
-    return write(topic.name, {
-      key: key || undefined,
-      value: kind === "tombstone" ? undefined : value,
-      headers: pairs(headers),
-      partition: partition ? Number(partition) : undefined,
-    });
-  },
-});
+/** @param {Api.TopicDescription} topic @param {Set<string>} may @returns {Promise<Change>} */
+export async function writeRecord(topic, may) {
+  const { key: keys, value: values, example, problem } = await encodingsOf(topic.name, may.has("Consume"));
+  /** @param {Values} typed */
+  const chosen = ({ key_encoding, value_encoding }) => [
+    keys.find(({ name }) => name === key_encoding) ?? keys[0],
+    values.find(({ name }) => name === value_encoding) ?? values[0],
+  ];
+  /** @param {Encoding[]} encodings @returns {[string, string][]} */
+  const options = (encodings) => encodings.map(({ name, title }) => [name, title]);
+  return {
+    title: "Write record",
+    effect: `All consumers of ${topic.name} will get it.${values.length > 1 ? " For a schema, type JSON." : ""}`,
+    fields: [
+      problem !== false && callout("warn", "It is unknown whether this topic has a schema", problem),
+      div("side-by-side",
+        field("Key", "key", { placeholder: "none" }),
+        choice("Encode the key as", "key_encoding", options(keys))),
+      div("side-by-side",
+        choice("Kind", "kind", [["value", "with a value"], ["tombstone", "tombstone: a key without a value"]]),
+        !isKeyed(topic) && field("Partition", "partition", { type: "number", min: 0, placeholder: "by the key" })),
+      values.length > 1 && choice("Encode the value as", "value_encoding", options(values)),
+      values.some(({ schema }) => schema?.format === "PROTOBUF") &&
+        field("Protobuf message", "message", { placeholder: "the first in the schema" }),
+      field("Value", "value", { rows: 4, placeholder: example?.slice(0, EXAMPLE_CHARACTERS_MAX) }),
+      field("Headers, one on each line", "headers", { rows: 2, placeholder: "name=value" }),
+    ],
+    command: (typed) => writeCommand(topic.name, typed, chosen(typed)),
+    async run(typed) {
+      const { key, kind, value, message, headers, partition } = typed;
+      const [keyEncoding, valueEncoding] = chosen(typed);
+      if (kind === "tombstone" && (value || !key)) throw new Failure(400, "A tombstone has a key, and no value");
+      return write(topic.name, {
+        ...(key ? await encode("key", keyEncoding, key) : {}),
+        ...(kind === "tombstone" ? {} : await encode("value", valueEncoding, value, message)),
+        headers: pairs(headers),
+        partition: partition ? Number(partition) : undefined,
+      });
+    },
+  };
+}
+
+/** @param {string} topic @param {Values} typed @param {Encoding[]} encodings - Of the key and the value. */
+function writeCommand(topic, { key, kind, value, message, headers, partition }, [keyEncoding, valueEncoding]) {
+  const rest = { header: lines(headers), partition };
+  const isTombstone = kind === "tombstone";
+  if (!isTombstone && !valueEncoding.schema && (!key || keyEncoding.name === "text")) {
+    return `printf %s ${quoted(value)} | ${command("produce", [topic], { format: "raw", key, ...rest })}`;
+  }
+  const members = [
+    key && jsonMember("key", keyEncoding, key),
+    isTombstone ? '"value":null' : jsonMember("value", valueEncoding, value),
+  ];
+  const [ofKey, ofValue] = [key ? keyEncoding.schema : undefined, isTombstone ? undefined : valueEncoding.schema];
+  const schemas = {
+    ...(ofKey && { "key-schema": ofKey.subject, "key-schema-version": `${ofKey.version}` }),
+    ...(ofValue && { schema: ofValue.subject, "schema-version": `${ofValue.version}`, message }),
+  };
+  const line = `{${members.filter(Boolean).join()}}`;
+  return `printf %s ${quoted(line)} | ${command("produce", [topic], { format: "json", ...schemas, ...rest })}`;
+}
 
 /** @param {string} source @param {Api.HttpRecord} record @param {string} target @returns {Change} */
 function sendAgain(source, { partition, offset, key, key_base64, value, value_base64, headers }, target) {

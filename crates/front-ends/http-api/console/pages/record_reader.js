@@ -56,7 +56,7 @@ export class RecordReader {
         const wait_ms = isLive && this.#cursor ? LIVE_WAIT_MS : 0;
         // The cursor names the partitions, and both together might not fit into the head of a request.
         const position = this.#cursor ? { cursor: this.#cursor, partitions: undefined } : {};
-        const query = { ...this.query, ...position, limit: Math.min(wanted, LIVE_RECORDS_MAX), wait_ms, decode: true };
+        const query = { ...this.query, ...position, limit: Math.min(wanted, LIVE_RECORDS_MAX), wait_ms };
         const page = await api.records(this.topic, query, signal);
         if (signal.aborted) return;
         this.#add(page);

@@ -7,6 +7,7 @@ import { command, count, counted } from "../format.js";
 import { go, href } from "../location.js";
 import { badge, button, callout, card, choice, copy, field, firstSteps, form } from "../widgets.js";
 import { withZone, zoneName } from "../zone.js";
+import { decoderChoices, decoderParameters } from "./decoders.js";
 import { KEY_SEARCHES, indexedKey, isKeyed, latestValue, noSuchKey } from "./keys.js";
 import { RecordReader } from "./record_reader.js";
 import { row } from "./record_row.js";
@@ -55,11 +56,12 @@ export function recordsTab(topic, query, left, actions) {
   const start = mode === "newest" ? { newest_first: true } : { from: query.from || "latest" };
   const [by] = SEARCHES.find(([parameter]) => parameter === query.by?.replace("decoded_", "")) ?? SEARCHES[0];
   const wanted = key ?? { partitions, [by]: query.search };
+  const decoders = decoderParameters(query);
   const expectsNone = mode === "newest" && isUnwritten(all);
   const status = div("");
   const list = recordList(name, actions);
   const end = div("");
-  const reader = new RecordReader(name, { ...wanted, ...start }, mode, (reader) => {
+  const reader = new RecordReader(name, { ...wanted, ...start, ...decoders }, mode, (reader) => {
     const { records, problem, decodeWarning } = reader;
     list.show(mode === "live" ? newestFirst(records) : records);
     update(status, statusBar(reader, query), problem && callout("bad", problem), heldBackNotice(reader),
@@ -71,7 +73,7 @@ export function recordsTab(topic, query, left, actions) {
   if (!left.aborted) reader.start();
   return [
     searchForm(topic, query),
-    key && latestValue(name, key, mode === "live", left),
+    key && latestValue(name, { ...key, ...decoders }, mode === "live", left),
     leftOut > 0 && callout("warn", `This leaves out ${counted(leftOut, "partition")}`,
       `It reads the first ${count(PARTITIONS_MAX)} that are available, unless you name others.`),
     card("", status, entryTitles("Partition : offset", `Time (${zoneName()})`, "Key", "Value"), list.element, end),
@@ -120,7 +122,8 @@ function recordList(topic, actions) {
 }
 
 /** @param {Api.TopicDescription} topic @param {Place["query"]} query */
-function searchForm(topic, { search, by, from, partitions }) {
+function searchForm(topic, query) {
+  const { search, by, from, partitions } = query;
   const searches = isKeyed(topic) ? [...KEY_SEARCHES, ...SEARCHES.filter(([each]) => each !== "key")] : SEARCHES;
   /** @param {Record<string, string>} values */
   const open = (values) => go(href(["topics", topic.name, "records"], {
@@ -134,7 +137,7 @@ function searchForm(topic, { search, by, from, partitions }) {
     field("Search keys, values and headers", "search", {
       type: "search",
       value: search,
-      placeholder: isKeyed(topic) ? "a key" : "any text, or $.customer.id = 42",
+      placeholder: isKeyed(topic) ? "a key" : "any text, or $.total > 100 and $.day = 2026-05-01",
     }),
     choice("As", "by", searches, search && (by ?? "search")),
     field("Forward from an offset or a time", "from", { value: from, placeholder: "0, -1h, 2026-05-01 12:00" }),
@@ -144,6 +147,7 @@ function searchForm(topic, { search, by, from, partitions }) {
       pattern: " *\\d+( *, *\\d+)* *",
       title: "Such as 0,2",
     }),
+    decoderChoices(query),
     h("button", { class: "primary" }, "Show"),
     button("Follow live", () => open({ ...valuesOf(element), from: "", live: "1" })));
   return element;

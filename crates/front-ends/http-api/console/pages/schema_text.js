@@ -58,7 +58,7 @@ function listing(text) {
 }
 
 /** @param {string} text */
-function linesOf(text) {
+export function linesOf(text) {
   if (!isJson(text)) return text.trimEnd().split(/\r?\n/);
   const lines = [""];
   /** The line of each open bracket. @type {number[]} */

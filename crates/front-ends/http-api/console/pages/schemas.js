@@ -1,9 +1,11 @@
 // The subjects of the registry or of a topic, and the schema behind an id.
 
 import * as api from "../api.js";
+import { action } from "../change.js";
 import { h, span } from "../dom.js";
 import { command } from "../format.js";
 import { badge, card, filter, firstSteps, heading, link, pager, table } from "../widgets.js";
+import { registerSchema, setLevel } from "./schema_changes.js";
 import { FORMATS, schemaCards, schemaLink, versionLink } from "./schema_text.js";
 
 /** @param {{is_deleted: boolean}} subjectOrVersion */
@@ -12,19 +14,31 @@ export const deletedBadge = ({ is_deleted }) => is_deleted && badge("warn", "del
 /** @type {import("../main.js").Page} */
 export async function schemasPage({ query: { id } }) {
   if (id) return schemaPage(id);
-  const { subjects, has_more } = await api.subjects();
+  const [{ subjects, has_more }, settings, may] =
+    await Promise.all([api.subjects(), api.schemaSettings(""), api.subjectRights("")]);
+  // The right to write to a topic covers its subjects.
+  const mayRegister = may.has("RegisterSchema") || may.has("Produce");
   return [
-    heading("Schemas", filter("Any part of a subject")),
+    heading("Schemas", filter("Any part of a subject"),
+      mayRegister && action("Register a schema", () => registerSchema(""), "primary"),
+      may.has("AlterClusterSettings") && action("Set the default level", () => setLevel("", settings))),
     card("", subjectTable(subjects, "orders"), pager(has_more ? subjects.at(-1)?.name : undefined)),
   ];
 }
 
 /** Serializers add `key`, `value` or a record's name to the topic's. None of them has a dash. @param {string} topic */
-export async function schemasTab(topic) {
+export async function subjectsOfTopic(topic) {
   const { subjects, has_more } = await api.subjectsStartingWith(`${topic}-`);
-  const own = subjects.filter(({ name }) => !name.includes("-", topic.length + 1));
-  const more = has_more && h("footer", { class: "muted" }, "There may be more: filter the list of all schemas.");
-  return card("", subjectTable(own, topic), more);
+  return { subjects: subjects.filter(({ name }) => !name.includes("-", topic.length + 1)), has_more };
+}
+
+/** @param {string} topic */
+export async function schemasTab(topic) {
+  const subject = `${topic}-value`;
+  const [{ subjects, has_more }, may] = await Promise.all([subjectsOfTopic(topic), api.subjectRights(subject)]);
+  const more = has_more && span("muted", "There may be more: filter the list of all schemas.");
+  const register = may.has("RegisterSchema") && action("Register a schema", () => registerSchema(subject));
+  return card("", subjectTable(subjects, topic), (more || register) && h("footer", {}, more, register));
 }
 
 /** @param {Api.SubjectSummary[]} subjects @param {string} topic - For the example. */

@@ -1,11 +1,13 @@
 // One subject: its settings, its versions, and what changed between two of them.
 
 import * as api from "../api.js";
+import { action } from "../change.js";
 import { difference } from "../difference.js";
 import { div, h, span } from "../dom.js";
 import { count } from "../format.js";
 import { withQuery } from "../location.js";
 import { badge, callout, card, figures, heading, table } from "../widgets.js";
+import { deleteVersions, registerSchema, setLevel } from "./schema_changes.js";
 import { FORMATS, definitionLines, schemaCards, schemaLink, versionLink } from "./schema_text.js";
 import { deletedBadge } from "./schemas.js";
 
@@ -15,13 +17,21 @@ export async function subjectPage({ name, query }) {
   const latest = versions.find(({ is_deleted }) => !is_deleted) ?? versions[0];
   const number = query.version ?? latest.version;
   const otherNumber = query.compare ?? versions.find(({ version }) => version < Number(number))?.version;
-  const [{ version: shown, referenced_by_ids }, other, settings] = await Promise.all([
+  const [{ version: shown, referenced_by_ids }, other, settings, may] = await Promise.all([
     api.version(name, number),
     otherNumber ? api.version(name, otherNumber) : undefined,
     api.schemaSettings(name),
+    api.subjectRights(name),
   ]);
+  /** @param {string} what @param {boolean} isGone @param {number} [version] */
+  const deletion = (what, isGone, version) => may.has("DeleteSchemas") &&
+    action(`Delete ${what}${isGone ? " permanently" : ""}`, () => deleteVersions(name, isGone, version), "danger");
   return [
-    heading(name),
+    heading(name,
+      may.has("RegisterSchema") && action("Add a version", () => registerSchema(name, shown.definition), "primary"),
+      may.has("AlterSchemaSettings") && action("Set the level", () => setLevel(name, settings)),
+      versions.length > 1 && deletion(`version ${shown.version}`, shown.is_deleted, shown.version),
+      deletion("the subject", latest.is_deleted)),
     figures({
       "Shown version": shown.version,
       Format: FORMATS[shown.definition.format].title,

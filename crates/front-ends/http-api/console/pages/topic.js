@@ -22,7 +22,7 @@ export async function topicPage({ name, tab, query, left, may: mayAnywhere }) {
   const [topic, may] = await Promise.all([api.topic(name), api.rights({ topic: name })]);
   const head = [
     heading(name,
-      may.has("Produce") && action("Write a record", () => writeRecord(topic), "primary"),
+      may.has("Produce") && action("Write a record", () => writeRecord(topic, may), "primary"),
       may.has("AddPartitions") && !isKeyed(topic) && action("Add partitions", () => addPartitions(topic)),
       may.has("DeleteTopic") && action("Delete", () => deleteTopic(topic, sizeOf(topic.partitions)), "danger")),
     tabs({ "": "Summary", records: may.has("Consume") && "Records", schemas: "Schemas", settings: "Settings" }),
