@@ -71,7 +71,7 @@ impl<'a> Decoder<'a> {
         match &self.model[id] {
             Type::Null => self.write("null"),
             Type::Boolean => self.input.boolean().and_then(|value| self.write(value)),
-            Type::Int(temporal) => self.input.int().and_then(|value| self.integer(value.into(), *temporal)),
+            Type::Int(temporal) => self.input.int().and_then(|value| self.integer(value, *temporal)),
             Type::Long(temporal) => self.input.long().and_then(|value| self.integer(value, *temporal)),
             Type::Float => self.input.array().and_then(|bytes| self.float(f32::from_le_bytes(bytes))),
             Type::Double => self.input.array().and_then(|bytes| self.float(f64::from_le_bytes(bytes))),
