@@ -82,7 +82,8 @@ def test_dates_branches_and_integer_keys_are_found_as_people_type_them(api, topi
         ({"key": "77"}, "0"), ({"search": str(-LARGE)}, "1"), ({"search": "2026-05-02"}, "1"), ({"field": "day=20574"}, "0"),
         *(({"search": search}, offsets) for search, offsets in {
             "$.day = 2026-05-01": "0", "$.day != 2026-05-01": "1", "day > 2026-05-01": "1", "$.at = 2026-05-01": "01",
-            "$.at = 2026-05-01 14:00+02:00": "01", "$.at = 2026-05-01 12:01": "", "$.event.order = 42": "01", "$.size > 5": "1",
+            "$.at = 2026-05-01 14:00+02:00": "01", "$.at = 2026-05-01 12:01": "", "2026-05-01 12:00": "01",
+            "$.event.order = 42": "01", "$.size > 5": "1",
             "$.event.Paid.order = 42": "0", "$.event.shop.Sent.order = 42 and $.day >= 2026-05-02": "1", "$.order = 42": "",
         }.items()),
     ]:

@@ -111,7 +111,7 @@ async fn execute(api: Arc<HttpApi>, request: Request<Body>, connection: Connecti
     })?;
     let query = Query::parse(head.uri.query().unwrap_or_default())?;
     let caller = Caller { api, rights, connection, last_event_id: None };
-    (route.handler)(Call::receive(caller, route.path, path, query, body).await?).await
+    (route.handler)(Call::receive(caller, route.path, path, query, &head.headers, body).await?).await
 }
 
 fn routes_at(path: &str) -> impl Iterator<Item = &'static Route> {

@@ -44,14 +44,20 @@ impl Likeness {
         Digest::of(&positions.entries)
     }
 
-    /// A schema from Confluent's registry can have lost the custom options that its producer still sends.
-    pub(crate) fn finds(self, stored: Self) -> bool {
-        self.meaning == stored.meaning || self.without_custom_options == Some(stored.meaning)
+    /// Returns whether readers of this text count the entry of a map before a nested message.
+    pub(crate) fn has_placeholders(self) -> bool {
+        self.map_positions.is_some_and(|positions| positions != Digest::of(""))
     }
 
-    /// Returns whether this is what Java prints for a class that was generated from `stored`.
-    pub(crate) fn is_generated_from(self, stored: Self) -> bool {
-        stored.without_oneof_options == Some(self.meaning)
+    pub(crate) fn is_same(self, stored: Self) -> bool {
+        self.meaning == stored.meaning
+    }
+
+    /// Confluent's registry drops the custom options of a descriptor, and Java's classes drop those of a `oneof`.
+    pub(crate) fn is_same_but_for_dropped_options(self, stored: Self) -> bool {
+        self.is_same(stored)
+            || self.without_custom_options == Some(stored.meaning)
+            || stored.without_oneof_options == Some(self.meaning)
     }
 }
 

@@ -17116,6 +17116,9 @@ pub struct RegisterSchemaRequest {
     /// The number that a new version must get, or 0 for any. Fails with INVALID_SCHEMA if another number is next.
     #[prost(uint32, tag = "4")]
     pub expected_version: u32,
+    /// The producer does not count the entries of maps in the indexes of nested Protobuf messages, as in JavaScript.
+    #[prost(bool, tag = "5")]
+    pub skips_map_entries: bool,
 }
 /// The result of a registration.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -17145,6 +17148,9 @@ pub struct FindSchemaRequest {
     /// Whether to return a Protobuf schema as its descriptor in base64.
     #[prost(bool, tag = "5")]
     pub serialized: bool,
+    /// As in a registration.
+    #[prost(bool, tag = "6")]
+    pub skips_map_entries: bool,
 }
 /// The result of a search.
 #[derive(Clone, PartialEq, ::prost::Message)]

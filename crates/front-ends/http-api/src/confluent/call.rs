@@ -5,6 +5,7 @@ use highwater_gateway::BytesPermit;
 use highwater_gateway::compute::Effort;
 use highwater_types::ErrorCode;
 use highwater_types::text_file::bytes_as_utf8;
+use http::HeaderMap;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tonic::body::Body;
@@ -21,10 +22,15 @@ use crate::{request_body, response};
 
 /// The shortest reference has 24 bytes in JSON. It takes 64 when parsed, and 56 in the request to the service.
 const MEMORY_PER_BYTE: usize = 6;
+/// Earlier versions of that client name only their HTTP library.
+const JAVASCRIPT_HEADERS: [(&str, &str); 2] =
+    [("confluent-client-version", "javascript/"), ("user-agent", "axios/")];
 
 pub(super) struct Call {
     pub(super) caller: Caller,
     pub(super) query: Query,
+    /// Confluent's serializer for JavaScript sends the same descriptor as Python's, but writes other indexes.
+    pub(super) is_from_javascript: bool,
     /// The segments of the route's path, each with its value in the request.
     segments: Vec<(&'static str, String)>,
     body: Bytes,
@@ -37,6 +43,7 @@ impl Call {
         template: &'static str,
         path: &str,
         query: Query,
+        headers: &HeaderMap,
         body: Body,
     ) -> Result<Self, Failure> {
         let values = path.split('/').map(decode).collect::<Result<Vec<_>, _>>()?;
@@ -47,7 +54,17 @@ impl Call {
             ..=SMALL_BYTES_MAX => None,
             bytes => Some(request_body::reserve(&budgets.http_parsed, bytes * MEMORY_PER_BYTE).await?),
         };
-        Ok(Self { caller, query, segments: template.split('/').zip(values).collect(), body, memory })
+        let is_from_javascript = JAVASCRIPT_HEADERS.iter().any(|(name, start)| {
+            headers.get(*name).is_some_and(|value| value.as_bytes().starts_with(start.as_bytes()))
+        });
+        Ok(Self {
+            caller,
+            query,
+            is_from_javascript,
+            segments: template.split('/').zip(values).collect(),
+            body,
+            memory,
+        })
     }
 
     pub(super) async fn take_body<T: DeserializeOwned + Send + 'static>(&mut self) -> Result<T, Failure> {

@@ -40,10 +40,11 @@ pub(super) async fn register(mut call: Call) -> Outcome {
         return import(&call, v1::SchemaVersion { subject, version, id, guid, is_deleted: false, definition })
             .await;
     }
-    let normalize = call.query.is_set("normalize");
+    let (normalize, skips_map_entries) = (call.query.is_set("normalize"), call.is_from_javascript);
     if let Some(mistake) = definition.as_ref().and_then(|it| rules::mistake_in(&it.rule_set)) {
         // Releases have accepted such rules, and producers register their schemas whenever they start.
-        let request = v1::FindSchemaRequest { subject, definition, normalize, ..Default::default() };
+        let request =
+            v1::FindSchemaRequest { subject, definition, normalize, skips_map_entries, ..Default::default() };
         return match call.caller.schemas().find_schema(request).await.map_err(Refusal::from) {
             Ok(found) => answer_version(&call, found.into_inner().version).await,
             Err(Refusal { code: Some(Code::UnknownSubject | Code::UnknownSchema), .. }) => {
@@ -52,7 +53,13 @@ pub(super) async fn register(mut call: Call) -> Outcome {
             Err(refusal) => Err(refusal),
         };
     }
-    let request = v1::RegisterSchemaRequest { subject, definition, normalize, expected_version: version };
+    let request = v1::RegisterSchemaRequest {
+        subject,
+        definition,
+        normalize,
+        expected_version: version,
+        skips_map_entries,
+    };
     answer_version(&call, call.caller.schemas().register_schema(request).await?.into_inner().version).await
 }
 
@@ -63,6 +70,7 @@ pub(super) async fn find(mut call: Call) -> Outcome {
         normalize: call.query.is_set("normalize"),
         include_deleted: call.query.is_set("deleted"),
         serialized: call.query.wants_serialized(),
+        skips_map_entries: call.is_from_javascript,
     };
     answer_version(&call, call.caller.schemas().find_schema(request).await?.into_inner().version).await
 }

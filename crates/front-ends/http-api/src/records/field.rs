@@ -115,7 +115,9 @@ impl Fields {
             match *operator {
                 Operator::Equal => has(steps, &is_equal),
                 Operator::NotEqual => has(steps, &|_| true) && !has(steps, &is_equal),
-                Operator::Order(order) => has(steps, &|json| operand.order_of(json) == Some(order)),
+                Operator::Order(order) => {
+                    has(steps, &|json| operand.order_of(json) == Some(order) && !operand.spans(json))
+                }
                 Operator::OrderOrEqual(order) => has(steps, &|json| {
                     operand.order_of(json).is_some_and(|found| found != order.reverse()) || operand.spans(json)
                 }),
@@ -151,7 +153,14 @@ impl Field {
                 "it takes one path, one sign and one value, which needs double quotes if it has such signs",
             );
         }
-        Ok(Self { steps: parse_path(path.trim())?, operator, operand: Operand::new(raw, value) })
+        let operand = Operand::new(raw, value);
+        let is_order = !is_equality && operator != Operator::NotEqual;
+        if is_order && !operand.is_number_or_time() && unquoted(value).is_none() {
+            return Err(
+                "it compares with a number, a time such as 2026-05-01 12:00 or 09:30, or a text in double quotes",
+            );
+        }
+        Ok(Self { steps: parse_path(path.trim())?, operator, operand })
     }
 }
 
@@ -325,10 +334,11 @@ mod tests {
             ("debt < -2 && debt > -10 and debt < 0.1", true),
             ("zero < 0.001 and zero > -0.001", true),
             ("id > 9007199254740992", true),
-            ("name > Ja and name < 'K'", true),
+            ("name > \"Ja\" and name < 'K'", true),
             ("name > 5", false),
             ("note < 5", false),
-            ("$.at > 2026-05-01 12:00 and $.at < 2026-05-01T14:01+02:00", true),
+            ("at > 2026-05-01", false),
+            ("$.at >= 2026-05-01 12:00 and $.at < 2026-05-01T14:01+02:00", true),
             ("at <= 2026-05-01 and at >= 2026-05-01", true),
             ("at < 2026-05-01", false),
             ("opens < 09:00 and opens > 08:29:59.5", true),
@@ -353,6 +363,9 @@ mod tests {
             "=42",
             "total >",
             "total > [5]",
+            "at > -1h",
+            "at > yesterday",
+            "at < 2026-13-45",
             "5 < total < 20",
             "name =~ 'M.*'",
             "a=1 OR b=2",

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use highwater_gateway::compute::{ComputeThreads, Effort};
 use highwater_proto::v1;
-use highwater_schemas::Part;
+use highwater_schemas::{Moment, Part};
 use regex::bytes::{Regex, RegexBuilder};
 
 use super::decoder::{Decoded, Source};
@@ -154,6 +154,8 @@ impl Condition {
 fn loose_pattern(text: &str) -> String {
     const SPACE: &str = r"[\t\n\r ]";
     const PUNCTUATION: [char; 6] = [':', ',', '{', '}', '[', ']'];
+    // People type a space between a date and its time, where RFC 3339 has a T.
+    let separator = if Moment::parse(text).is_some() { "[T ]" } else { SPACE };
     let mut pattern = "(?i)".to_owned();
     let mut previous = None;
     for word in text.split_ascii_whitespace() {
@@ -163,7 +165,7 @@ fn loose_pattern(text: &str) -> String {
                 Some(before) if PUNCTUATION.contains(&before) || PUNCTUATION.contains(&character) => {
                     pattern.extend([SPACE, "*"]);
                 }
-                Some(_) if index == 0 => pattern.extend([SPACE, "+"]),
+                Some(_) if index == 0 => pattern.extend([separator, "+"]),
                 Some(_) => {}
             }
             pattern += &regex::escape(character.encode_utf8(&mut [0; 4]));

@@ -43,6 +43,10 @@ impl Operand {
         Self { texts: self.texts.map(|text| text.to_lowercase()), ignores_case: true, ..self }
     }
 
+    pub(super) fn is_number_or_time(&self) -> bool {
+        self.number.is_some() || self.moment.is_some()
+    }
+
     pub(super) fn equals(&self, json: &[u8]) -> bool {
         let [_, text] = &self.texts;
         match json.first() {

@@ -6,7 +6,7 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use highwater_broker::BrokerError;
-use highwater_schemas::{MapPositions, Schema, SchemaError, SchemaId};
+use highwater_schemas::{Format, MapPositions, Schema, SchemaError, SchemaId};
 use highwater_types::ErrorCode;
 use uuid::Uuid;
 
@@ -28,6 +28,7 @@ pub(crate) struct Candidate {
     likeness: OnceCell<Option<Likeness>>,
     forms: Forms,
     spelling: Spelling,
+    skips_map_entries: bool,
 }
 
 /// Whether the client and the readers of a stored schema number its nested Protobuf messages alike (SR9).
@@ -49,7 +50,16 @@ impl Candidate {
         };
         let forms = Forms { canonical: sent.digest_with(&text), normalized };
         let definition = Definition { text, ..sent.clone() };
-        Self { definition, parsed, sent, likeness: OnceCell::new(), forms, spelling }
+        Self { definition, parsed, sent, likeness: OnceCell::new(), forms, spelling, skips_map_entries: false }
+    }
+
+    /// Notes whether the producer leaves the entries of maps out of its indexes. Either its request says so, or it is
+    /// Java's with `normalize`: only that one sends a text with the entries written out. A descriptor is in base64.
+    pub(crate) fn of_producer(self, skips_map_entries: bool, normalizes: bool) -> Self {
+        let positions = self.parsed.as_ref().ok().and_then(Schema::with_map_positions);
+        let is_from_java =
+            self.sent.text.contains('{') && positions.is_some_and(|(_, it)| !it.entries.is_empty());
+        Self { skips_map_entries: skips_map_entries || (normalizes && is_from_java), ..self }
     }
 
     pub(crate) fn schema(&self) -> Result<&Schema, BrokerError> {
@@ -64,11 +74,11 @@ impl Candidate {
         subject: &Subject,
         among: Among,
     ) -> Option<&'a Version> {
-        self.find(catalog, subject, among, Likeness::finds, Indexes::MayAgree)
+        self.find(catalog, subject, among, Likeness::is_same, Indexes::MayAgree)
     }
 
-    /// Like [`Candidate::find_in`], and also allows for the options that Java drops. A registration must not, because a
-    /// user may have removed them.
+    /// Like [`Candidate::find_in`], and also allows for the options that others drop. A registration must not, because a
+    /// user may have added or removed them.
     ///
     /// # Errors
     /// Returns `UNKNOWN_SCHEMA` or `INVALID_SCHEMA`.
@@ -78,15 +88,16 @@ impl Candidate {
         subject: &Subject,
         among: Among,
     ) -> Result<&'a Version, BrokerError> {
-        let generated = || self.find(catalog, subject, among, Likeness::is_generated_from, Indexes::MayAgree);
-        if let Some(version) = self.find_in(catalog, subject, among).or_else(generated) {
+        let similar =
+            |least| self.find(catalog, subject, among, Likeness::is_same_but_for_dropped_options, least);
+        if let Some(version) = self.find_in(catalog, subject, among).or_else(|| similar(Indexes::MayAgree)) {
             return Ok(version);
         }
         self.schema()?;
-        let message = match self.find(catalog, subject, among, Likeness::finds, Indexes::Differ) {
+        let message = match similar(Indexes::Differ) {
             Some(Version { key, .. }) => format!(
-                "{key} has its maps in other places among its nested messages, so its readers would mistake those for \
-                 each other: register this schema too"
+                "{key} has this schema, but numbers its nested messages in another way than this client, so its readers \
+                 would mistake them for each other: let this client register its schema too"
             ),
             None => format!("no version of subject '{subject}' has this schema"),
         };
@@ -96,7 +107,7 @@ impl Candidate {
     /// Returns whether this is another spelling of a stored schema, with the same metadata and rules.
     pub(super) fn is_spelling_of(&self, catalog: &Catalog, stored: &StoredSchema) -> bool {
         self.has_same_contract(stored)
-            && self.is_like(catalog, stored, Likeness::finds)
+            && self.is_like(catalog, stored, Likeness::is_same_but_for_dropped_options)
             && self.indexes(catalog, stored) != Indexes::Differ
     }
 
@@ -117,9 +128,12 @@ impl Candidate {
         Some(digest)
     }
 
-    /// Returns the id that the schema has in any subject, with these positions of its maps if there are some.
+    /// Returns the id that the schema has in any subject, with these positions of its maps, or else without placeholders.
     pub(super) fn existing_id(&self, catalog: &Catalog, positions: Option<Digest>) -> Option<SchemaId> {
-        let has_positions = |stored| positions.is_none() || stated_positions(catalog, stored) == positions;
+        let has_positions = |stored| match positions {
+            Some(_) => stated_positions(catalog, stored) == positions,
+            None => !has_placeholders(catalog, stored),
+        };
         self.with_same_text(catalog)
             .find(|stored| self.has_same_contract(stored) && has_positions(stored))
             .map(|stored| stored.id)
@@ -208,6 +222,9 @@ impl Candidate {
     }
 
     fn indexes(&self, catalog: &Catalog, stored: &StoredSchema) -> Indexes {
+        if self.skips_map_entries && has_placeholders(catalog, stored) {
+            return Indexes::Differ;
+        }
         let Some((_, own)) = self.map_positions() else { return Indexes::MayAgree };
         match stated_positions(catalog, stored) {
             Some(stated) if stated != Likeness::of_positions(own) => Indexes::Differ,
@@ -217,9 +234,10 @@ impl Candidate {
         }
     }
 
-    /// Java's serializer counts no entries if it normalizes.
+    /// A normalized text has no placeholders.
     fn map_positions(&self) -> Option<(&str, &MapPositions)> {
-        self.parsed.as_ref().ok().filter(|_| self.spelling == Spelling::Canonical)?.with_map_positions()
+        let counts = self.spelling == Spelling::Canonical && !self.skips_map_entries;
+        self.parsed.as_ref().ok().filter(|_| counts)?.with_map_positions()
     }
 }
 
@@ -230,4 +248,9 @@ fn unparsed_forms(sent: &Definition) -> Forms {
 
 fn stated_positions(catalog: &Catalog, stored: &StoredSchema) -> Option<Digest> {
     Likeness::of_stored(catalog, stored)?.map_positions
+}
+
+fn has_placeholders(catalog: &Catalog, stored: &StoredSchema) -> bool {
+    stored.definition.format == Format::Protobuf
+        && Likeness::of_stored(catalog, stored).is_some_and(Likeness::has_placeholders)
 }

@@ -24,14 +24,17 @@ impl Draft<'_> {
         mut candidate: Candidate,
         expected: Option<VersionNumber>,
     ) -> Result<Registered, BrokerError> {
-        let existing = candidate.find_in(&self.catalog, subject, Among::Live);
+        let mode = self.mode_of(subject);
+        let existing = match mode {
+            Mode::ReadWrite => candidate.find_in(&self.catalog, subject, Among::Live),
+            _ => candidate.look_up(&self.catalog, subject, Among::Live).ok(),
+        };
         if let Some(version) =
             existing.filter(|version| expected.is_none_or(|number| number == version.key.number))
         {
             return Ok(Registered::Existing(version.clone()));
         }
         candidate.schema()?;
-        let mode = self.mode_of(subject);
         if mode != Mode::ReadWrite {
             return Err(wrong_mode(Some(subject), mode, Mode::ReadWrite));
         }

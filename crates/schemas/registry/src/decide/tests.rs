@@ -357,6 +357,31 @@ fn producers_whose_maps_stand_in_other_places_get_other_ids() {
 }
 
 #[test]
+fn a_producer_that_skips_the_entries_of_maps_never_gets_an_id_with_placeholders() {
+    let entry = "message MEntry { option map_entry = true; bool key = 1; bool value = 2; }";
+    let written_out = protobuf(&format!("message M {{ repeated MEntry m = 1; {entry} message A {{}} }}"));
+    let subject = Subject::unchecked("a");
+    for (skips, spelling) in [(true, Spelling::Canonical), (false, Spelling::Normalized)] {
+        let mut registry = Scenario::new();
+        assert_eq!(registry.register("a", written_out.clone()), Ok((1, 1)));
+        let candidate =
+            Candidate::new(&registry.catalog, written_out.clone(), spelling).of_producer(skips, !skips);
+        let refusal = candidate.look_up(&registry.catalog, &subject, Among::Live).unwrap_err();
+        assert!(refusal.message.contains("numbers its nested messages in another way"), "{refusal}");
+        let registered = registry.decide(|draft| draft.register(&subject, candidate, None));
+        assert!(
+            matches!(registered, Ok(Registered::New(it)) if !it.schema.definition.text.contains("Placeholder"))
+        );
+        assert_eq!(registry.register("a", written_out.clone()), Ok((1, 1)));
+        // A file says nothing about its producers, so it does not inherit the placeholders of another subject.
+        assert_eq!(
+            registry.register("b", protobuf("message M { map<bool, bool> m = 1; message A {} }")),
+            Ok((2, 1))
+        );
+    }
+}
+
+#[test]
 fn the_number_in_the_metadata_is_that_of_its_version() {
     let stamped = |number: &str, text| Definition {
         metadata: Some(format!(r#"{{"properties":{{"confluent:version":"{number}"}}}}"#)),

@@ -35,6 +35,7 @@ impl RegistrySession {
                     request.definition.as_ref(),
                     spelling,
                 )?;
+                let candidate = candidate.of_producer(request.skips_map_entries, request.normalize);
                 let registered = draft.register(&subject, candidate, expected)?;
                 // Before the append, which can take effect although the client has left.
                 if matches!(registered, Registered::New(_)) {

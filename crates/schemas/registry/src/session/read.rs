@@ -105,6 +105,7 @@ impl RegistrySession {
                 catalog.choose(&subject, VersionChoice::Latest, among)?;
                 let candidate =
                     convert::candidate(&rights, catalog, &subject, request.definition.as_ref(), spelling)?;
+                let candidate = candidate.of_producer(request.skips_map_entries, request.normalize);
                 Ok((Arc::new(catalog.clone()), candidate.look_up(catalog, &subject, among)?.clone()))
             });
             let (catalog, version) = found.await?;

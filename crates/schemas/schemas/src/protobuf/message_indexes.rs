@@ -47,12 +47,15 @@ pub(super) fn read<'t, 'p>(
         Ok(candidates) if candidates.others.is_empty() => return Ok((candidates.first, candidates.payload)),
         Ok(candidates) => {
             // If it fits none, the decoder names the field.
-            let chosen = candidates.only_fit(tries, AMBIGUOUS_INDEX)?.unwrap_or(candidates.first);
+            let chosen = candidates
+                .only_fit(tries, UnknownFields::Skipped, AMBIGUOUS_INDEX)?
+                .unwrap_or(candidates.first);
             (candidates, chosen)
         }
         Err(error) => {
             let candidates = Candidates::without_indexes(types, frame, entries).ok_or_else(|| error.clone())?;
-            let chosen = candidates.only_fit(tries, NO_INDEX)?.ok_or(error)?;
+            // KafkaJS drops the fields that its schema lacks.
+            let chosen = candidates.only_fit(tries, UnknownFields::Refused, NO_INDEX)?.ok_or(error)?;
             (candidates, chosen)
         }
     };
@@ -112,21 +115,22 @@ impl<'t, 'p> Candidates<'t, 'p> {
         Some(Self { types, first: &types[*first], others, payload: frame.body })
     }
 
-    /// A message that knows all fields of the payload goes before those that do not.
-    fn only_fit(&self, tries: usize, advice: &str) -> Result<Option<&'t Message>, RecordError> {
+    fn only_fit(
+        &self,
+        tries: usize,
+        unknown: UnknownFields,
+        advice: &str,
+    ) -> Result<Option<&'t Message>, RecordError> {
         let is_too_much = self.others.len() >= tries;
-        for unknown in [UnknownFields::Refused, UnknownFields::Skipped] {
-            let fitting = self.messages().filter(|each| is_too_much || self.fits(each, unknown));
-            match fitting.take(SUGGESTIONS_MAX).collect::<Vec<_>>()[..] {
-                [] => {}
-                [only] => return Ok(Some(only)),
-                ref several => {
-                    let names: Vec<_> = several.iter().map(|message| &*message.name).collect();
-                    return Err(misfit(format!("it can be {}. {advice}", names.join(" or "))));
-                }
+        let fitting = self.messages().filter(|each| is_too_much || self.fits(each, unknown));
+        match fitting.take(SUGGESTIONS_MAX).collect::<Vec<_>>()[..] {
+            [] => Ok(None),
+            [only] => Ok(Some(only)),
+            ref several => {
+                let names: Vec<_> = several.iter().map(|message| &*message.name).collect();
+                Err(misfit(format!("it can be {}. {advice}", names.join(" or "))))
             }
         }
-        Ok(None)
     }
 
     fn fits(&self, message: &Message, unknown: UnknownFields) -> bool {

@@ -76,7 +76,11 @@ fn an_index_that_fits_two_messages_is_ambiguous_until_the_reader_chooses() {
         assert_eq!(nested(&schema, 1, PAID, None), "it can be M.Out or M.In");
         assert_eq!(nested(&schema, 1, PAID, Some(MapEntries::Counted)), "paid_in");
         assert_eq!(nested(&schema, 1, PAID, Some(MapEntries::Skipped)), "paid_out");
-        assert_eq!(nested(&schema, 1, PAID_WITH_REASON, None), "paid_out");
+        assert_eq!(
+            nested(&schema, 1, PAID_WITH_REASON, None),
+            "it can be M.Out or M.In",
+            "with an unknown field"
+        );
         assert_eq!(nested(&schema, 0, PAID, None), "paid_in");
         assert_eq!(nested(&schema, 2, PAID, None), "paid_out");
         let record = [&[0, 0, 0, 0, 1, 4, 0, 2], PAID].concat();
