@@ -52,6 +52,8 @@ class Console:
     def press(self, name: str, row: str | None = None) -> None:
         scope = self.dialog if self.dialog.count() else self.page.get_by_role("row", name=row) if row else self.page
         scope.get_by_role("button", name=name, exact=True).click()
+        if name == "Write a record":  # It asks for the topic's schemas first.
+            expect(self.dialog).to_have_count(1)
 
     def fill(self, **values: str) -> None:
         for name, value in values.items():

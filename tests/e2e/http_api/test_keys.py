@@ -207,7 +207,7 @@ def test_the_console_leads_from_the_json_of_a_key_to_its_records(console, api, k
     console.press("Show")
     console.shows("No record has this key")
     console.check_layout("no-such-key")
-    console.follow("Search the keys that have a schema")
+    console.follow("Search the decoded keys")
     console.shows("2 searched")
     console.entries.last.click()
     console.follow("All records of this key")

@@ -110,7 +110,7 @@ def test_a_search_finds_what_people_type_or_says_that_it_does_not_understand(api
         for text in texts:
             assert api.values(f"{topic}/records", **{parameter: text}) == [order], text
     assert api.tail(f"{topic}/tail?from=earliest&key=adam&search=ADA").values(1) == ["ada"]
-    for query in ["field=total>5", "field=total!=5", "search=$.customer.id", "search=$..id=42"]:
+    for query in ["field=total>five", "field=total~=5", "search=$.customer.id", "search=$..id=42"]:
         assert "cannot be used" in api.refusal(400, "GET", f"{topic}/records?{query}"), query
 
 
