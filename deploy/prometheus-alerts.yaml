@@ -218,6 +218,14 @@ groups:
           summary: "the newest restore point is overdue, or there is none"
           description: "`highwater cluster status` shows its age, and `highwater backup create` what the next one waits for."
 
+      - alert: HighwaterStandbyOld
+        expr: highwater_standby_interval_seconds unless highwater_standby_age_seconds < 2 * highwater_standby_interval_seconds + 60
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "the standby's newest complete restore point is overdue, or there is none"
+          description: "A fail-over would lose all records since. Check the backup of the first site, and `highwater backup copy`."
+
       - alert: HighwaterBucketFails
         expr: highwater_bucket_problems > 0
         for: 10m

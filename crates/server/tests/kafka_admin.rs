@@ -303,7 +303,7 @@ async fn records_are_deleted_up_to_an_offset_or_the_end() {
 #[tokio::test]
 async fn a_topics_configuration_is_described_replaced_and_changed() {
     let (_node, mut client) = start().await;
-    let settings = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.1"), ("segment.ms", "100")];
+    let settings = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "1.0"), ("segment.ms", "100")];
     let created = create(&mut client, vec![with_configs(topic("a"), &settings)]).await;
     assert_eq!(created["a"].error_code, 0, "{created:?}");
     assert_eq!(overrides(&mut client, "a").await, pairs(&settings));
@@ -318,7 +318,7 @@ async fn a_topics_configuration_is_described_replaced_and_changed() {
         [("cleanup.policy", APPEND, "delete"), ("segment.ms", DELETE, ""), ("retention.ms", SET, "5")];
     assert_eq!(change(&mut client, TOPIC, "a", &changes).await, 0);
     let expected =
-        [("cleanup.policy", "compact,delete"), ("min.cleanable.dirty.ratio", "0.1"), ("retention.ms", "5")];
+        [("cleanup.policy", "compact,delete"), ("min.cleanable.dirty.ratio", "1.0"), ("retention.ms", "5")];
     assert_eq!(overrides(&mut client, "a").await, pairs(&expected));
 
     let config = |name: &str, value: &str| alter_configs::AlterableConfig {

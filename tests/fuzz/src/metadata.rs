@@ -50,7 +50,7 @@ pub fn command_seeds() -> Vec<Vec<u8>> {
     let account = MetadataCommand::ChangeAccounts { changes, by: Authority::Cluster };
     let rule = AccessRule {
         user: RuleUser::Named("billing".to_owned()),
-        host: Some([127, 0, 0, 1].into()),
+        host: "127.0.0.0/8".parse().ok(),
         operation: Operation::Read,
         permission: Permission::Allow,
         kind: ResourceKind::Topic,

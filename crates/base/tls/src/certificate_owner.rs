@@ -8,6 +8,8 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer as _;
 
+use crate::subject::Subject;
+
 /// Prefix of the URI in a node's certificate. The node's id follows.
 pub(crate) const NODE_URI: &str = "highwater://node/";
 /// Prefix of the URI with the issue time of a certificate. The time follows, in milliseconds since 1970.
@@ -18,7 +20,7 @@ pub(crate) const ISSUED_URI: &str = "highwater://issued/";
 pub enum CertificateOwner {
     /// A node of the cluster.
     Node(NodeId),
-    /// A user: a person or a program.
+    /// A person or a program, by the first common name. The cluster's mapping decides which user that is.
     User(String),
 }
 
@@ -44,6 +46,11 @@ impl fmt::Display for CertificateOwner {
             Self::User(user) => write!(f, "user {user}"),
         }
     }
+}
+
+/// Returns the subject of a certificate, unless it claims to be that of a node.
+pub(crate) fn user_subject(certificate: &X509Certificate<'_>) -> Option<Subject> {
+    uri(certificate, NODE_URI)?.is_none().then(|| Subject::read(certificate.subject()))
 }
 
 /// Returns the issue time of a certificate. Certificates from other authorities do not contain one, and neither do nodes'

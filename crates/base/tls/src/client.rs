@@ -27,7 +27,7 @@ pub struct ClientTls {
 
 impl ClientTls {
     /// Creates a client that trusts the authorities in `ca`. `identity` is the client's own certificate and
-    /// private key, if it has one. `protocol` is the ALPN protocol ID.
+    /// private key, if it has one. `protocol` is the ALPN protocol ID, or empty.
     ///
     /// # Errors
     /// Returns an error that names the source and the problem.
@@ -70,7 +70,7 @@ impl ClientTls {
     }
 
     fn of(mut config: ClientConfig, protocol: &[u8]) -> Self {
-        config.alpn_protocols = vec![protocol.to_vec()];
+        config.alpn_protocols = Vec::from_iter((!protocol.is_empty()).then(|| protocol.to_vec()));
         Self { config: Arc::new(config) }
     }
 

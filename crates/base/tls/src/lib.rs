@@ -5,7 +5,7 @@
 //!                                                                         └─▶ ClientTls: connect
 //! ```
 //!
-//! A certificate names its owner: a node by a URI such as `highwater://node/3`, a user by the common name. This
+//! A certificate names its owner: a node by a URI such as `highwater://node/3`, a user by the subject. This
 //! crate authenticates the peer of a connection, but does not authorize its requests.
 //!
 //! Invariants:
@@ -23,6 +23,7 @@ mod pem_source;
 mod secret_file;
 mod server_stream;
 mod sniffed;
+mod subject;
 mod web_trust;
 
 pub use authority::{Authority, Issued};
@@ -36,4 +37,5 @@ pub use pem_source::PemSource;
 pub use secret_file::{ExposedSecret, check_secret_file, contains_private_key};
 pub use server_stream::{PeerOwner, PlainClients, ServerStream};
 pub use sniffed::Sniffed;
+pub use subject::Subject;
 pub use web_trust::WebTrust;

@@ -18,9 +18,10 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{Accept, TlsAcceptor};
 
-use crate::certificate_owner::{CertificateOwner, issued_at, parse};
+use crate::certificate_owner::{CertificateOwner, issued_at, parse, user_subject};
 use crate::node::Application;
 use crate::sniffed::Sniffed;
+use crate::subject::Subject;
 
 /// First byte of a TLS handshake. None of the other protocols that nodes serve begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -43,12 +44,14 @@ pub enum PlainClients {
 #[derive(Debug, Clone, Default)]
 pub struct PeerOwner(Arc<OnceLock<Opened>>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Opened {
     is_encrypted: bool,
     owner: Option<CertificateOwner>,
     /// When the certificate was issued.
     issued_at: Option<TimestampMs>,
+    subject: Option<Arc<Subject>>,
+    user: OnceLock<Option<String>>,
 }
 
 impl Opened {
@@ -56,7 +59,8 @@ impl Opened {
         let certificate = certificate.and_then(parse);
         let (owner, issued_at) =
             (certificate.as_ref().and_then(CertificateOwner::read), certificate.as_ref().map(issued_at));
-        Self { is_encrypted: true, owner, issued_at }
+        let subject = certificate.as_ref().and_then(user_subject).map(Arc::new);
+        Self { is_encrypted: true, owner, issued_at, subject, user: OnceLock::new() }
     }
 }
 
@@ -64,6 +68,22 @@ impl PeerOwner {
     /// Returns the owner of the client's certificate, or `None` if the client did not present one.
     pub fn certified(&self) -> Option<&CertificateOwner> {
         self.0.get()?.owner.as_ref()
+    }
+
+    /// Returns the subject of the client's certificate, unless that is a node's.
+    pub fn subject(&self) -> Option<&Arc<Subject>> {
+        self.0.get()?.subject.as_ref()
+    }
+
+    /// Returns the user that the subject stands for. Only the first call asks `map`, so a connection keeps its user.
+    pub fn map_to_user(&self, map: impl FnOnce(&Subject) -> Option<String>) -> Option<&str> {
+        let Opened { subject, user, .. } = self.0.get()?;
+        user.get_or_init(|| map(subject.as_ref()?)).as_deref()
+    }
+
+    /// Returns what [`PeerOwner::map_to_user`] has found.
+    pub fn user(&self) -> Option<&str> {
+        self.0.get()?.user.get()?.as_deref()
     }
 
     /// Returns when the client's certificate was issued.
@@ -246,7 +266,7 @@ fn poll_state<IO: AsyncRead + AsyncWrite + Unpin>(
                 return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, reason)));
             }
             _ => {
-                let _ = owner.0.set(Opened { is_encrypted: false, owner: None, issued_at: None });
+                let _ = owner.0.set(Opened::default());
                 State::Plain(io)
             }
         };

@@ -145,10 +145,20 @@ pub const BALANCE_DEAD_NODE: &str = "balance.dead.node.ms";
 pub const CLUSTER_NAME: &str = "cluster.name";
 /// Share of a disk at which it counts as nearly full.
 pub const DISK_NEARLY_FULL: &str = "disk.nearly.full.percent";
+/// The claim of a login token that lists the user's groups.
+pub const GROUPS_CLAIM: &str = "oidc.groups.claim";
+/// The rules that map the subject of a certificate to a user.
+pub const SUBJECT_MAPPING: &str = "ssl.principal.mapping.rules";
+/// The value of [`SUBJECT_MAPPING`] with which a cluster keeps the users that it had before there was such a setting.
+pub const LEGACY_SUBJECT_MAPPING: &str = "LEGACY";
+/// The users and groups with full access.
+pub const SUPER_USERS: &str = "super.users";
+/// The settings that decide who a client is, and so what it may do.
+pub const IDENTITY_SETTINGS: [&str; 3] = [GROUPS_CLAIM, SUBJECT_MAPPING, SUPER_USERS];
 /// Time for which a deleted topic can be brought back.
 pub const TOPIC_UNDELETE: &str = "topic.undelete.ms";
 
-/// Settings of the whole cluster that Kafka does not have, ordered by name.
+/// Settings that only the whole cluster has, ordered by name.
 pub const CLUSTER_SETTINGS: &[Setting] = &[
     Setting::without_field(
         AMQP_REMOTE_GUEST,
@@ -204,6 +214,24 @@ pub const CLUSTER_SETTINGS: &[Setting] = &[
         "90",
         "Share of a disk, in percent, at which deleted topics are erased early, replicas move to other nodes, \
          and retention no longer waits for the bucket.",
+    ),
+    Setting::without_field(
+        GROUPS_CLAIM,
+        SettingType::Text,
+        "groups",
+        "Claim of a login token that lists the user's groups. Dots lead into objects, as in realm_access.roles.",
+    ),
+    Setting::without_field(
+        SUBJECT_MAPPING,
+        SettingType::Text,
+        "COMMON_NAME",
+        "Rules that map the subject of a certificate to a user. An upgraded cluster has LEGACY.",
+    ),
+    Setting::without_field(
+        SUPER_USERS,
+        SettingType::Text,
+        "",
+        "Users and groups that have full access, like admin. Semicolons separate them: User:ada;Group:ops.",
     ),
     Setting::without_field(
         TOPIC_UNDELETE,

@@ -17,6 +17,11 @@ impl Stamp {
         format!("{cluster}/stamps")
     }
 
+    /// Returns the key of the object that says that two histories share a cluster's folder.
+    pub fn key_of_fork(cluster: ClusterId) -> String {
+        format!("{}/fork", Self::folder(cluster))
+    }
+
     /// Returns its key in the bucket.
     pub fn key(self, cluster: ClusterId) -> String {
         format!("{}/{}.{:016x}", Self::folder(cluster), self.number, self.nonce)

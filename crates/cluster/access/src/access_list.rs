@@ -4,31 +4,16 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use crate::requester::{GROUP, Requester, is_principal};
 use crate::rule::{AccessRule, Operation, Pattern, Permission, Resource, ResourceKind, RuleUser};
 use crate::{ADMIN, ANONYMOUS, SharedMap};
 
-/// Access rules, indexed by user. An access check reads only the rules for that user and the rules for
+/// Access rules, indexed by user. An access check reads only the rules for that user, for its aliases and for
 /// everyone.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AccessList {
     rules: SharedMap<RuleUser, Arc<BTreeSet<AccessRule>>>,
     len: usize,
-}
-
-/// The user whose rights are checked.
-#[derive(Debug, Clone, Copy)]
-pub struct Requester<'a> {
-    /// Name of the user.
-    pub name: &'a str,
-    /// Whether it has logged in with the password of an [`Account`](crate::Account). Rules for everyone can then only
-    /// deny, because an import must not open any topic.
-    pub is_account: bool,
-}
-
-impl<'a> From<&'a str> for Requester<'a> {
-    fn from(name: &'a str) -> Self {
-        Self { name, is_account: false }
-    }
 }
 
 impl AccessList {
@@ -121,7 +106,7 @@ impl AccessList {
     ) -> bool {
         let user = user.into();
         let has = |permission, is_about: fn(&Pattern) -> bool| {
-            let mut rules = self.rules_about(user, host, operation, of);
+            let mut rules = self.rules_about(user.clone(), host, operation, of);
             rules.any(|rule| rule.permission == permission && is_about(&rule.pattern))
         };
         user.name == ADMIN
@@ -135,17 +120,28 @@ impl AccessList {
         key.and_then(|key| self.rules.get(&key)).map(Arc::as_ref).into_iter().flatten()
     }
 
+    /// Returns whether any rule names a group.
+    pub fn names_group(&self, group: &str) -> bool {
+        self.naming(&format!("{GROUP}{group}")).next().is_some()
+    }
+
+    /// Returns whether a deny rule names a user or one of its aliases.
+    pub fn has_denial_for(&self, user: Requester<'_>) -> bool {
+        self.rules_anywhere(user)
+            .any(|rule| rule.permission == Permission::Deny && rule.user != RuleUser::Everyone)
+    }
+
     /// Returns whether a rule denies a user an operation. If its address is unknown, the rules for all addresses count.
     pub fn denies(
         &self,
-        user: &str,
+        user: Requester<'_>,
         host: Option<IpAddr>,
         operation: Operation,
         resource: Resource<'_>,
     ) -> bool {
-        self.rules_anywhere(user.into()).any(|rule| {
+        self.rules_anywhere(user).any(|rule| {
             rule.permission == Permission::Deny
-                && rule.host.zip(host).is_none_or(|(denied, own)| denied == own)
+                && rule.host.zip(host).is_none_or(|(denied, own)| denied.contains(own))
                 && rule.names(operation)
                 && rule.covers(resource)
         })
@@ -222,19 +218,25 @@ impl AccessList {
 
     /// Returns the rules for a user who connects from `host`.
     fn rules_for(&self, user: Requester<'_>, host: Option<IpAddr>) -> impl Iterator<Item = &AccessRule> {
-        self.rules_anywhere(user).filter(move |rule| rule.host.is_none_or(|address| Some(address) == host))
+        self.rules_anywhere(user)
+            .filter(move |rule| rule.host.is_none_or(|range| host.is_some_and(|host| range.contains(host))))
     }
 
     fn rules_anywhere(&self, user: Requester<'_>) -> impl Iterator<Item = &AccessRule> {
-        let shared = self.rules.get(&RuleUser::Everyone).map(Arc::as_ref).into_iter().flatten();
-        self.naming(user.name)
-            .chain(shared.filter(move |rule| !user.is_account || rule.permission == Permission::Deny))
+        let Requester { name, is_account, aliases } = user;
+        let of_aliases = (0..aliases.0.len()).filter_map(move |index| self.rules.get(&aliases.0[index]));
+        let shared =
+            self.rules.get(&RuleUser::Everyone).into_iter().chain(of_aliases).flat_map(|rules| rules.iter());
+        let own =
+            self.naming(name).filter(move |rule| rule.permission == Permission::Deny || !is_principal(name));
+        own.chain(shared.filter(move |rule| !is_account || rule.permission == Permission::Deny))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Affiliation, Aliases};
 
     fn rule(user: &str, operation: Operation, permission: Permission, pattern: Pattern) -> AccessRule {
         let user = if user == "*" { RuleUser::Everyone } else { RuleUser::Named(user.to_owned()) };
@@ -299,7 +301,7 @@ mod tests {
     fn a_rule_for_an_address_applies_to_no_other() {
         let address: IpAddr = [10, 0, 0, 1].into();
         let allow = rule("ada", Operation::Read, Permission::Allow, Pattern::Any);
-        let list = list([AccessRule { host: Some(address), ..allow }]);
+        let list = list([AccessRule { host: Some(address.into()), ..allow }]);
         assert!(list.allows("ada", Some(address), Operation::Read, Resource::topic("t")));
         assert!(!list.allows("ada", Some([10, 0, 0, 2].into()), Operation::Read, Resource::topic("t")));
         assert!(!list.allows("ada", None, Operation::Read, Resource::topic("t")));
@@ -320,15 +322,40 @@ mod tests {
         assert!(list.restricts_anonymous(Some("ada"), None));
         assert!(list.allows_anonymous(None, None, Operation::Alter, Resource::CLUSTER));
 
-        let address = Some([10, 0, 0, 1].into());
+        let address = Some(IpAddr::from([10, 0, 0, 1]));
         list.add(rule("*", Operation::Delete, Permission::Deny, orders()));
-        list.add(AccessRule { host: address, ..rule(ANONYMOUS, Operation::Read, Permission::Deny, orders()) });
+        list.add(AccessRule {
+            host: address.map(Into::into),
+            ..rule(ANONYMOUS, Operation::Read, Permission::Deny, orders())
+        });
         let allows =
             |host, operation, name| list.allows_anonymous(None, host, operation, Resource::topic(name));
         assert!(!allows(None, Operation::Delete, "orders") && allows(None, Operation::Delete, "clicks"));
         assert!(!allows(address, Operation::Read, "orders") && allows(None, Operation::Read, "orders"));
         let allows_all = |operation| list.allows_anonymous_all(None, None, operation, Resource::topic(""));
         assert!(allows_all(Operation::Write) && !allows_all(Operation::Delete));
+    }
+
+    #[test]
+    fn rules_for_a_subject_or_a_group_apply_only_to_a_login_that_proves_it() {
+        let affiliation = Affiliation { subject: Some("CN=bob,O=Shop".into()), groups: vec!["devs".into()] };
+        let bob = Requester { aliases: Aliases::new("bob", &affiliation), ..Requester::from("bob") };
+        let writes = |list: &AccessList, user: &Requester<'_>| {
+            list.allows(user.clone(), None, Operation::Write, Resource::topic("t"))
+        };
+        for name in ["User:bob", "CN=bob,O=Shop", "User:CN=bob,O=Shop", "Group:devs"] {
+            let allowing = list([rule(name, Operation::Write, Permission::Allow, Pattern::Any)]);
+            assert!(writes(&allowing, &bob), "{name}");
+            for other in ["ada", "devs", "Group:devs", "User:bob", "User:CN=bob,O=Shop"] {
+                assert!(!writes(&allowing, &other.into()), "{other} passes for {name}");
+            }
+            assert!(!writes(&allowing, &Requester { is_account: true, ..bob.clone() }), "{name}");
+            let denying = list([
+                rule("*", Operation::Write, Permission::Allow, Pattern::Any),
+                rule(name, Operation::Write, Permission::Deny, Pattern::Any),
+            ]);
+            assert!(!writes(&denying, &bob) && writes(&denying, &"ada".into()), "{name}");
+        }
     }
 
     #[test]

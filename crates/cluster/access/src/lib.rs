@@ -8,31 +8,37 @@
 //! - Passwords are stored only as salted hashes.
 //! - Debug output contains neither passwords nor values derived from them.
 //! - An operation is denied unless a rule or a permission allows it. There are two exceptions: no rule applies to
-//!   the user [`ADMIN`], and only deny rules apply to the clients of a node without logins.
+//!   [`ADMIN`] and the other administrators, and only deny rules apply to the clients of a node without logins.
 
 mod access_list;
 mod account;
 mod account_change;
+mod address_range;
 mod bound_secret;
 mod password_hash;
 mod permissions;
 mod quota;
+mod requester;
 mod rule;
 mod scram;
 mod shared_map;
+mod subject_mapping;
 mod token;
 
-pub use access_list::{AccessList, Requester};
+pub use access_list::AccessList;
 pub use account::{Account, AccountLimits, AccountPassword, Role};
 pub use account_change::{AccountChange, AccountEdit, AccountError, Authority, PasswordChange};
+pub use address_range::{AddressRange, InvalidAddressRange};
 pub use bound_secret::bind_to_user;
 pub use password_hash::{HashAlgorithm, PasswordHash};
 pub use permissions::{HostRight, Permissions, TopicPermissions};
 pub use quota::{Quota, QuotaEntity, QuotaKind, Transfer};
+pub use requester::{Affiliation, Aliases, Requester, check_administrators};
 pub use rule::{AccessRule, Operation, Pattern, Permission, Resource, ResourceKind, RuleUser};
-pub use scram::{ITERATIONS_ACCEPTED, Mechanism, ScramCredential, ScramError, ScramExchange};
+pub use scram::{ITERATIONS_ACCEPTED, Mechanism, ScramClient, ScramCredential, ScramError, ScramExchange};
 pub use shared_map::SharedMap;
-pub use token::{TokenError, TokenKeys, TokenRules, TokenUser, is_token};
+pub use subject_mapping::{ADMIN_SUBJECT, MappedUser, SubjectMapping};
+pub use token::{TokenError, TokenKeys, TokenRules, TokenUser, groups_in_token, is_token};
 
 /// User with full access. No rule can restrict this user, so administrators cannot lock themselves out.
 pub const ADMIN: &str = "admin";

@@ -1,17 +1,18 @@
 //! Access rules. Each rule allows or denies a user one operation on the resources that match a pattern.
 
 use std::fmt;
-use std::net::IpAddr;
 
 use highwater_types::topic_name::SCHEMAS_TOPIC;
+
+use crate::AddressRange;
 
 /// An access rule.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AccessRule {
     /// User to whom the rule applies.
     pub user: RuleUser,
-    /// IP address of the clients to which the rule applies. `None` for all addresses.
-    pub host: Option<IpAddr>,
+    /// Addresses of the clients to which the rule applies. `None` for all addresses.
+    pub host: Option<AddressRange>,
     /// Operation that the rule allows or denies.
     pub operation: Operation,
     /// Whether the rule allows or denies the operation.
@@ -57,7 +58,7 @@ impl AccessRule {
 pub enum RuleUser {
     /// Every user who has logged in.
     Everyone,
-    /// The user with this name.
+    /// A user, the subject of a certificate, or a group.
     Named(String),
 }
 

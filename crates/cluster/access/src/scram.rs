@@ -1,6 +1,8 @@
 //! SCRAM credentials and logins (RFC 5802 and 7677). In a SCRAM login, the client proves that it knows the
 //! password without sending it.
 
+mod client;
+
 use std::fmt;
 use std::num::NonZeroU32;
 use std::ops::RangeInclusive;
@@ -9,6 +11,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::{digest, hmac, pbkdf2};
 use subtle::ConstantTimeEq as _;
+
+pub use self::client::ScramClient;
 
 /// Number of hash iterations for new passwords, the same as the default in Kafka's tools. Every check of a
 /// plain-text password repeats all iterations.
@@ -263,6 +267,16 @@ mod tests {
         assert_eq!(exchange.user(), "user");
         let answer = exchange.finish(message.as_bytes()).expect("the right password");
         assert_eq!(answer, "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
+    }
+
+    #[test]
+    fn the_client_sends_the_example_of_the_standard() {
+        let (client, first) = ScramClient::begin(Mechanism::Sha256, "user", "pencil", "rOprNGfwEbeRWgbNEkqO");
+        assert_eq!(first, "n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
+        let (exchange, challenge) = begin("user");
+        let (second, expected) = client.prove(challenge.as_bytes()).expect("well formed");
+        assert_eq!(second, format!("{FINAL}dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="));
+        assert_eq!(exchange.finish(second.as_bytes()), Ok(expected));
     }
 
     #[test]

@@ -173,9 +173,7 @@ impl TokenRules {
 
     /// Returns the user that a token names. Checks nothing, so the result must never give a client any right.
     pub fn claimed_user(&self, token: &str) -> Option<String> {
-        let payload = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
-        let claims: Value = serde_json::from_slice(&payload).ok()?;
-        claims.get(&self.user_claim)?.as_str().map(str::to_owned)
+        claims_of(token)?.get(&self.user_claim)?.as_str().map(str::to_owned)
     }
 
     fn user_of(&self, claims: &Claims, now: TimestampMs) -> Result<TokenUser, TokenError> {
@@ -215,6 +213,26 @@ impl TokenRules {
 /// field.
 pub fn is_token(text: &str) -> bool {
     decode_header(text).is_ok()
+}
+
+/// Returns the groups in a token that has been checked. Returns `None` if the provider has left them out, as Microsoft
+/// Entra does for a user with more than 200.
+pub fn groups_in_token(token: &str, claim: &str) -> Option<Vec<String>> {
+    let claims = claims_of(token)?;
+    // The name of a claim can be a URL, which has dots too.
+    let found =
+        claims.get(claim).or_else(|| claim.split('.').try_fold(&claims, |object, name| object.get(name)));
+    match found {
+        Some(Value::Array(groups)) => {
+            Some(groups.iter().filter_map(Value::as_str).map(str::to_owned).collect())
+        }
+        Some(Value::String(group)) => Some(vec![group.clone()]),
+        _ => (claims["_claim_names"][claim].is_null() && claims["hasgroups"].is_null()).then(Vec::new),
+    }
+}
+
+fn claims_of(token: &str) -> Option<Value> {
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()
 }
 
 /// Converts seconds, which can have a fractional part, to milliseconds.

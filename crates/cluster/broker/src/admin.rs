@@ -33,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
 use crate::leaders::Leaders;
-use crate::node_report::TlsReport;
+use crate::node_report::{SharedUser, TlsReport};
 use crate::remote::Remote;
 use crate::replicas::LocalReplicas;
 
@@ -75,7 +75,10 @@ pub struct Admin {
     /// ([`NodeReport::tls`](crate::NodeReport::tls)). Unset on a node without TLS.
     tls: OnceLock<Box<dyn Fn() -> TlsReport + Send + Sync>>,
     memory_shortage: OnceLock<Box<MemoryShortage>>,
+    shared_users: OnceLock<Box<SharedUsers>>,
 }
+
+type SharedUsers = dyn Fn(&str) -> Vec<SharedUser> + Send + Sync;
 
 impl Admin {
     pub(crate) fn new(
@@ -101,12 +104,18 @@ impl Admin {
             stopping,
             tls,
             memory_shortage: OnceLock::new(),
+            shared_users: OnceLock::new(),
         }
     }
 
     /// Sets the function that tells for what this node lacks memory, if it does.
     pub fn set_memory_shortage(&self, shortage: impl Fn() -> Option<&'static str> + Send + Sync + 'static) {
         self.memory_shortage.get_or_init(|| Box::new(shortage));
+    }
+
+    /// Sets the function that tells which users are shared under a mapping of subjects.
+    pub fn set_shared_users(&self, shared: impl Fn(&str) -> Vec<SharedUser> + Send + Sync + 'static) {
+        self.shared_users.get_or_init(|| Box::new(shared));
     }
 
     /// Sets the function that reports the state of this node's certificate and connections.

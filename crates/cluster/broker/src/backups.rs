@@ -6,6 +6,7 @@
 //! | [`detect_fork`] | each node | whether a copy of the cluster's disks uses the same folder |
 //! | [`upload`] | each leader of a partition | uploads, local retention, and the compaction of objects |
 //! | [`return_records`] | each node | downloads restored records; [`end_return`] finds out when all nodes have them |
+//! | [`standby`] | each node of an empty cluster | which point a restore would take |
 //! | [`schedule_points`] | the metadata leader | restore points; [`take_point`] calls [`point_steps`] on each node |
 //! | [`sweep`] | the metadata leader | expiry and deletion |
 //!
@@ -16,6 +17,7 @@ mod calls;
 mod check_bucket;
 mod choose_point;
 mod cluster_names;
+mod complete_points;
 mod cut;
 mod detect_fork;
 mod draft;
@@ -26,6 +28,7 @@ mod resolve_fork;
 mod restore;
 mod return_records;
 mod schedule_points;
+mod standby;
 mod status;
 mod sweep;
 mod take_point;
@@ -54,6 +57,7 @@ pub use self::choose_point::PointChoice;
 pub use self::cluster_names::SavedCluster;
 pub use self::restore::{RestoreMode, RestoreTopic, Restored};
 pub use self::schedule_points::RequestedPoint;
+pub use self::standby::Standby;
 pub use self::status::BackupStatus;
 pub use self::verify::Verified;
 use crate::cluster::Cluster;
@@ -84,6 +88,8 @@ pub struct Backups {
     /// The point that an operator waits for.
     wanted: Mutex<Option<schedule_points::WantedPoint>>,
     point_wanted: Notify,
+    checks: complete_points::Checks,
+    standby: Mutex<Standby>,
 }
 
 /// What can fail in the background. Each has at most one problem in the status.
@@ -98,6 +104,7 @@ enum Work {
     Rewrite,
     RestorePoint,
     Sweep,
+    Standby,
 }
 
 impl Backups {
@@ -116,6 +123,8 @@ impl Backups {
             problems: Mutex::default(),
             wanted: Mutex::default(),
             point_wanted: Notify::new(),
+            checks: Mutex::default(),
+            standby: Mutex::default(),
         }
     }
 
@@ -140,6 +149,7 @@ impl Backups {
                     backups.rewrite(every).boxed(),
                     backups.take_points(every).boxed(),
                     backups.sweep(every).boxed(),
+                    backups.watch_standby().boxed(),
                 ])
                 .await
             };

@@ -58,7 +58,7 @@ pub use admin::{
 };
 pub use backups::{
     BackupStatus, Backups, BucketReport, PointChoice, PointKind, RequestedPoint, RestoreMode, RestoreTopic,
-    Restored, SavedCluster, Verified,
+    Restored, SavedCluster, Standby, Verified,
 };
 pub use broker::Broker;
 pub use cluster::{
@@ -81,7 +81,7 @@ pub use highwater_partition::{
 };
 pub use highwater_storage::StoreMetrics;
 pub use highwater_transactions::TransactionFilter;
-pub use node_report::{NodeReport, ReplicaRole, ReplicaState, StopPhase, TlsReport};
+pub use node_report::{NodeReport, ReplicaRole, ReplicaState, SharedUser, StopPhase, TlsReport};
 pub use options::{BrokerOptions, ExternalAddresses};
 pub use partitions::{
     BatchCache, ByteBudget, BytesPermit, EndWatch, EndWatcher, Location, NewRecords, OutboundBudget,

@@ -30,6 +30,8 @@ pub struct NodeReport {
     pub read_only: Option<String>,
     /// State of the node's certificate and connections. `None` for a node without certificates.
     pub tls: Option<TlsReport>,
+    /// Some of the users as whom certificates with different subjects have logged in.
+    pub shared_users: Vec<SharedUser>,
     /// What only half works on the node.
     pub faults: Vec<NodeFault>,
     /// Partitions led by the node, with their size in bytes.
@@ -54,6 +56,15 @@ pub enum StopPhase {
     Waiting,
     /// It can stop at any moment, so no other node relies on it.
     Leaving,
+}
+
+/// A user that several subjects are mapped to, because they have the same common name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SharedUser {
+    /// Name of the user.
+    pub user: String,
+    /// Some of the subjects.
+    pub subjects: Vec<String>,
 }
 
 /// State of a node's certificate and connections.

@@ -106,6 +106,8 @@ impl FeatureLevel {
     pub const ENCODED_RECORDS: Self = Self(20);
     /// Stored Protobuf schemas have placeholders for maps. Older nodes would demand them from each later version.
     pub const MAP_POSITIONS: Self = Self(20);
+    /// Rules for ranges of addresses, and the settings that say who a client is. Older nodes would reject them.
+    pub const IDENTITIES: Self = Self(20);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every

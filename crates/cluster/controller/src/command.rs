@@ -344,6 +344,11 @@ impl MetadataCommand {
             | Self::CancelReassignments { .. }
             | Self::ReassignmentDone { .. } => FeatureLevel::SEVERAL_NODES,
             Self::ChangeAccessRules { add, remove }
+                if add.iter().chain(remove).any(|rule| rule.host.is_some_and(|host| host.has_prefix())) =>
+            {
+                FeatureLevel::IDENTITIES
+            }
+            Self::ChangeAccessRules { add, remove }
                 if add.iter().chain(remove).any(|rule| rule.kind == ResourceKind::Subject) =>
             {
                 FeatureLevel::SCHEMAS

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_routing::VirtualHosts;
+use highwater_types::dynamic_settings::{LEGACY_SUBJECT_MAPPING, SUBJECT_MAPPING};
 use highwater_types::topic_name::collision_key;
 use highwater_types::{ConfigError, Incarnation, NodeId, PartitionId, PartitionIndex, ProducerId, TopicId};
 use immutable_chunkmap::map::Map;
@@ -93,6 +94,14 @@ impl MetadataImage {
     /// Returns whether the cluster has reached a feature level.
     pub fn has_level(&self, level: FeatureLevel) -> bool {
         self.cluster().is_some_and(|cluster| cluster.feature_level >= level)
+    }
+
+    /// Returns the rules that map the subject of a certificate to a user. All nodes must agree, also during an upgrade.
+    pub fn subject_mapping(&self) -> &str {
+        match self.cluster() {
+            Some(cluster) if cluster.feature_level < FeatureLevel::IDENTITIES => LEGACY_SUBJECT_MAPPING,
+            _ => self.settings().of_cluster(SUBJECT_MAPPING),
+        }
     }
 
     /// Returns the node with the given id, if registered.

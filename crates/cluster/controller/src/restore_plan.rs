@@ -102,7 +102,12 @@ fn fitted(settings: &ConfigOverrides, replicas: usize) -> ConfigOverrides {
 }
 
 fn merged_settings(current: &MetadataImage, saved: &MetadataImage) -> SettingsRecords {
-    let mut settings = SettingsRecords::clone(current.settings());
+    // The rules of an older point mean the users that its release had.
+    let mut settings =
+        match current.has_level(FeatureLevel::IDENTITIES) && !saved.has_level(FeatureLevel::IDENTITIES) {
+            true => current.settings().with_legacy_mapping(),
+            false => SettingsRecords::clone(current.settings()),
+        };
     for (scope, values) in saved.settings().iter().filter(|(scope, _)| !matches!(scope, SettingsScope::Node(_)))
     {
         let mut merged = settings.get(scope).clone();

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_types::dynamic_settings::{
-    AMQP_REMOTE_GUEST, BACKUP_ENABLE, BALANCE_ENABLE, CLUSTER_NAME, CLUSTER_SETTINGS, REPLICATION_THROTTLES,
-    group_setting, node_setting,
+    AMQP_REMOTE_GUEST, BACKUP_ENABLE, BALANCE_ENABLE, CLUSTER_NAME, CLUSTER_SETTINGS, LEGACY_SUBJECT_MAPPING,
+    REPLICATION_THROTTLES, SUBJECT_MAPPING, group_setting, node_setting,
 };
 use highwater_types::topic_config::Setting;
 use highwater_types::{ClusterId, ConfigError, ConfigOverrides, NodeId, TopicConfig};
@@ -66,7 +66,7 @@ impl SettingsRecords {
     }
 
     /// Returns the value of one of the [`CLUSTER_SETTINGS`].
-    fn of_cluster(&self, name: &str) -> &str {
+    pub fn of_cluster(&self, name: &str) -> &str {
         let setting = CLUSTER_SETTINGS.iter().find(|setting| setting.name == name);
         let default = setting.expect("the name is a constant of the table").default;
         self.get(&SettingsScope::Cluster).get(name).map_or(default, String::as_str)
@@ -88,6 +88,14 @@ impl SettingsRecords {
             "" => id.generated_name(),
             name => name.to_owned(),
         }
+    }
+
+    /// Returns these settings with the mapping of subjects that releases without such a setting have.
+    pub(crate) fn with_legacy_mapping(&self) -> Self {
+        let (mut settings, mut values) = (self.clone(), self.get(&SettingsScope::Cluster).clone());
+        values.insert(SUBJECT_MAPPING.to_owned(), LEGACY_SUBJECT_MAPPING.to_owned());
+        settings.set(SettingsScope::Cluster, values);
+        settings
     }
 
     /// Returns whether the account `guest` can log in from other machines.

@@ -4,9 +4,9 @@ use highwater_access::{
     AccessRule, Mechanism, Operation, Pattern, Permission, Quota, QuotaEntity, QuotaKind, Resource,
     ResourceKind, RuleUser, ScramCredential,
 };
-use highwater_controller::{FeatureLevel, MetadataCommand, MetadataError, MetadataState};
-use highwater_types::TimestampMs;
+use highwater_controller::{FeatureLevel, MetadataCommand, MetadataError, MetadataState, plan_cluster_restore};
 use highwater_types::limits::CERTIFICATE_LIFETIME_MS_MAX;
+use highwater_types::{ClusterId, PointNumber, RestorePointId, TimestampMs};
 
 use crate::support::*;
 
@@ -17,7 +17,7 @@ fn credentials(password: &str) -> Vec<ScramCredential> {
 fn rule(user: &str, pattern: Pattern) -> AccessRule {
     AccessRule {
         user: RuleUser::Named(user.to_owned()),
-        host: Some([10, 0, 0, 1].into()),
+        host: "10.0.0.1".parse().ok(),
         operation: Operation::Read,
         permission: Permission::Allow,
         kind: ResourceKind::Topic,
@@ -149,4 +149,24 @@ fn a_change_copies_neither_all_users_nor_all_rules() {
     let rules = before.rules.iter().zip(after.rules.iter()).filter(|(old, new)| !std::ptr::eq(*old, *new));
     assert!(users.count() + rules.count() < 200);
     assert_eq!((after.users.len(), after.rules.count()), (1001, 1001));
+}
+
+#[test]
+fn only_a_cluster_that_was_upgraded_or_restored_from_a_release_keeps_its_mapping_of_subjects() {
+    let (cluster, at) = (ClusterId(uuid::Uuid::from_u128(1)), TimestampMs(1));
+    let [mut released, new] = [FeatureLevel::VIRTUAL_HOSTS, FeatureLevel::IDENTITIES].map(|feature_level| {
+        let mut state = MetadataState::default();
+        state.apply(&MetadataCommand::ClusterBorn { cluster, feature_level, at }).result.expect("born");
+        state
+    });
+    let point = RestorePointId { cluster, number: PointNumber::FIRST, at, nonce: 0, is_restorable: true };
+    for (source, mapping) in [(&released, "LEGACY"), (&new, "COMMON_NAME")] {
+        let restored = plan_cluster_restore(new.image(), source.image(), point, at, 0).expect("it is empty");
+        assert_eq!([source.image().subject_mapping(), restored.subject_mapping()], [mapping; 2]);
+    }
+    released
+        .apply(&MetadataCommand::RaiseFeatureLevel { level: FeatureLevel::IDENTITIES })
+        .result
+        .expect("raised");
+    assert_eq!(released.image().subject_mapping(), "LEGACY");
 }

@@ -145,7 +145,7 @@ fn access_commands() -> [MetadataCommand; 6] {
     let removed = rule(RuleUser::Everyone, None, allow, ResourceKind::Topic, Pattern::Any);
     let add = vec![
         removed.clone(),
-        rule(ada(), Some([10, 0, 0, 1].into()), deny, ResourceKind::Topic, Pattern::Prefix("a".into())),
+        rule(ada(), "10.0.0.1".parse().ok(), deny, ResourceKind::Topic, Pattern::Prefix("a".into())),
         rule(ada(), None, allow, ResourceKind::Group, Pattern::Literal("billing".into())),
     ];
     let credentials = Mechanism::ALL.map(|mechanism| ScramCredential::new(mechanism, "secret", [1; 16]));

@@ -33,6 +33,10 @@ pub struct Backup {
     #[serde(default)]
     pub returning_replicas: u32,
     pub needs_source: bool,
+    #[serde(default)]
+    pub standby_interval_ms: Option<u64>,
+    #[serde(default)]
+    pub standby_age_ms: Option<u64>,
     pub problems: Vec<String>,
     pub lost_objects: Vec<String>,
 }
@@ -50,6 +54,8 @@ impl From<v1::BackupStatus> for Backup {
             returning_bytes: status.returning_bytes,
             returning_replicas: status.returning_replicas,
             needs_source: status.needs_source,
+            standby_interval_ms: status.standby_interval_ms,
+            standby_age_ms: status.standby_age_ms,
             problems: status.problems,
             lost_objects: status.lost_objects,
         }
@@ -60,6 +66,10 @@ impl Backup {
     /// Says how old the backup is.
     pub fn summary(&self) -> String {
         match (self.interval_ms, self.age_ms) {
+            _ if self.standby_interval_ms.is_some() => match self.standby_age_ms.map(Duration::from_millis) {
+                Some(age) => format!("this standby could restore a point that is {} old", span(age)),
+                None => "this standby has found no complete restore point".to_owned(),
+            },
             (None, _) => "off: `highwater cluster set backup.enable=true` turns it on".to_owned(),
             (_, None) => "there is no restore point yet".to_owned(),
             (_, Some(age_ms)) => {
@@ -97,9 +107,16 @@ impl Backup {
     }
 
     fn overdue_notice(&self) -> Option<Finding> {
-        let limit_ms = OVERDUE_INTERVALS * self.interval_ms? + OVERDUE_MARGIN_MS;
-        let is_overdue = self.age_ms.is_none_or(|age_ms| age_ms > limit_ms);
-        let next = "`highwater backup create` shows what it waits for";
+        let (interval_ms, age_ms, next) = match self.standby_interval_ms {
+            Some(interval_ms) => (
+                interval_ms,
+                self.standby_age_ms,
+                "check the backup of the first site, and `highwater backup copy`",
+            ),
+            None => (self.interval_ms?, self.age_ms, "`highwater backup create` shows what it waits for"),
+        };
+        let is_overdue =
+            age_ms.is_none_or(|age_ms| age_ms > OVERDUE_INTERVALS * interval_ms + OVERDUE_MARGIN_MS);
         is_overdue.then(|| cluster_finding(FindingKind::BackupOverdue, &self.summary(), next))
     }
 

@@ -11,7 +11,7 @@
 //! Operations requested by the operator, such as maintenance, drains and moves, are reported as notices, not as
 //! problems.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_proto::v1::{NodeFault, TransactionState, TransactionSummary};
@@ -65,6 +65,8 @@ pub enum FindingKind {
     CertificateExpires,
     /// Some clients or nodes connect without TLS to a node that has a certificate.
     PlainConnections,
+    /// Certificates with different subjects have logged in as one user.
+    SharedUser,
     NodeMaintenance,
     NodeDraining,
     /// A node is dead or its disk is full, and the cluster no longer relies on it.
@@ -161,6 +163,7 @@ pub(crate) fn notices(status: &ClusterStatus) -> Vec<Finding> {
         found.extend(mode_notice(node));
         found.extend(missing_addresses(node, &status.nodes));
     }
+    found.extend(shared_users(&status.nodes));
     found.extend(status.backup.iter().flat_map(Backup::notices));
     if status.reassignments > 0 {
         let count = counted(status.reassignments.into(), "partition");
@@ -444,6 +447,19 @@ fn plain_connections(node: &NodeView) -> Option<Finding> {
     let message = format!("node {} has {} without TLS", node.node_id, counted(count.into(), "connection"));
     let next = "let these clients and nodes use TLS, then remove `insecure` from the node's settings";
     Some(node_finding(FindingKind::PlainConnections, node, message, next.to_owned()))
+}
+
+fn shared_users(nodes: &[NodeView]) -> Vec<Finding> {
+    let shared: BTreeMap<_, _> = nodes.iter().flat_map(|node| &node.shared_users).collect();
+    let next = "if they are not the same program or person, tell them apart with the cluster setting \
+                ssl.principal.mapping.rules; DEFAULT makes each subject a user of its own";
+    let findings = shared.into_iter().map(|(user, subjects)| {
+        let (user, subjects) = (escaped(user), subjects.join("; "));
+        let message =
+            format!("different certificates have the rights of the user {user}: {}", escaped(&subjects));
+        cluster_finding(FindingKind::SharedUser, &message, next)
+    });
+    findings.collect()
 }
 
 fn mode_notice(node: &NodeView) -> Option<Finding> {

@@ -1,5 +1,7 @@
 //! A node, with its mode, health and data.
 
+use std::collections::BTreeMap;
+
 use highwater_proto::v1;
 use serde::{Deserialize, Serialize};
 
@@ -53,6 +55,9 @@ pub struct NodeView {
     pub certificate_valid_for_ms: Option<u64>,
     /// Number of connections without TLS. `None` if the node has no certificate.
     pub plain_connections: Option<u32>,
+    /// Some of the users as whom different subjects have logged in, each with some of those.
+    #[serde(default)]
+    pub shared_users: BTreeMap<String, Vec<String>>,
     pub disk_total_bytes: Option<u64>,
     pub disk_free_bytes: Option<u64>,
     /// Disk space used by the node's journal and segments.
@@ -124,6 +129,11 @@ impl From<v1::NodeStatus> for NodeView {
             plain_connections: report
                 .filter(|report| report.certificate_valid_for_ms.is_some())
                 .map(|report| report.plain_connections),
+            shared_users: report
+                .iter()
+                .flat_map(|report| &report.shared_users)
+                .map(|shared| (shared.user.clone(), shared.subjects.clone()))
+                .collect(),
             disk_total_bytes: report.map(|report| report.disk_total_bytes),
             disk_free_bytes: report.map(|report| report.disk_free_bytes),
             data_bytes: report.map(|report| report.data_bytes),

@@ -8,6 +8,7 @@
 //! denies, so the node listens only on loopback addresses. The `insecure` setting lifts both restrictions.
 
 mod authorization;
+mod certified_users;
 mod https_get;
 mod identity_provider;
 mod login_stats;
@@ -23,9 +24,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use highwater_access::{Account, GUEST, Mechanism, ScramCredential, ScramError, ScramExchange, TokenError};
+use highwater_access::{
+    Account, Affiliation, GUEST, Mechanism, Permission, ScramCredential, ScramError, ScramExchange, TokenError,
+    groups_in_token,
+};
 use highwater_broker::{Broker, BrokerError};
-use highwater_tls::{CertificateOwner, PeerOwner};
+use highwater_tls::PeerOwner;
+use highwater_types::dynamic_settings::GROUPS_CLAIM;
 use highwater_types::{ErrorCode, NodeId, TimestampMs, parallelism};
 use http::HeaderValue;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
@@ -33,6 +38,7 @@ use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use self::authorization::Authorization;
+use self::certified_users::CertifiedUsers;
 use self::identity_provider::IdentityProvider;
 use self::logins::Logins;
 use self::principal::Credential;
@@ -76,6 +82,7 @@ pub struct Access {
     password_checks: Arc<Semaphore>,
     /// `None` if tokens are not accepted.
     identity_provider: Option<Arc<IdentityProvider>>,
+    certified_users: Arc<CertifiedUsers>,
     quotas: Quotas,
     stats: Arc<LoginStats>,
 }
@@ -96,7 +103,19 @@ impl Access {
             IdentityProvider::start(oidc, audience_claim, Arc::clone(broker.clock()), stopping.clone());
         let quotas = Quotas::new(Arc::clone(&broker), stopping);
         let password_checks = Arc::new(Semaphore::new(parallelism::scaled(PASSWORD_CHECKS_MAX)));
-        Self { broker, login, secret, password_checks, identity_provider, quotas, stats: Arc::default() }
+        let certified_users = Arc::<CertifiedUsers>::default();
+        let reported = Arc::clone(&certified_users);
+        broker.admin().set_shared_users(move |rules| reported.shared(rules));
+        Self {
+            broker,
+            login,
+            secret,
+            password_checks,
+            identity_provider,
+            certified_users,
+            quotas,
+            stats: Arc::default(),
+        }
     }
 
     /// Returns whether clients must log in.
@@ -127,13 +146,17 @@ impl Access {
 
     /// Returns the rights that a client gets from its certificate alone.
     pub fn rights_of(&self, owner: &PeerOwner, host: Option<SocketAddr>) -> Rights {
-        let principal = match owner.certified() {
-            Some(CertificateOwner::User(user)) => {
-                Principal::CertifiedUser(CertificateLogin { user: user.clone(), issued_at: owner.issued_at() })
-            }
+        let rules = || self.broker.cluster().subject_mapping();
+        let user = owner.map_to_user(|subject| self.certified_users.user_of(subject, &rules()));
+        let principal = match (user, owner.subject(), owner.issued_at()) {
+            (Some(user), Some(subject), Some(issued_at)) => Principal::CertifiedUser(CertificateLogin {
+                user: user.to_owned(),
+                subject: Arc::clone(subject),
+                issued_at,
+            }),
             // Node certificates are accepted only on the peer port, so a stolen node key gives no access
             // as a client.
-            Some(CertificateOwner::Node(_)) | None => Principal::Nobody,
+            _ => Principal::Nobody,
         };
         self.rights(principal, host.map(|host| host.ip().to_canonical()))
     }
@@ -262,8 +285,9 @@ impl Access {
         };
         match provider.check(token).await {
             Ok(user) => {
+                let groups = self.groups_in(token)?;
                 self.note_login();
-                Ok(Principal::TokenUser(user))
+                Ok(Principal::TokenUser(user, Affiliation { subject: None, groups }))
             }
             Err(reason @ TokenError::NoKeys) => {
                 Err(BrokerError::new(ErrorCode::Unavailable, reason.to_string()))
@@ -277,6 +301,17 @@ impl Access {
                 Err(BrokerError::new(ErrorCode::Unauthenticated, reason.to_string()))
             }
         }
+    }
+
+    fn groups_in(&self, token: &str) -> Result<Vec<String>, BrokerError> {
+        let (settings, records) = (self.broker.cluster().settings(), self.broker.cluster().access());
+        let denies_a_group =
+            || records.rules.iter().any(|rule| rule.permission == Permission::Deny && rule.user.is_group());
+        groups_in_token(token, settings.of_cluster(GROUPS_CLAIM)).or_else(|| (!denies_a_group()).then(Vec::new)).ok_or_else(|| {
+            let message = "the issuer has left the user's groups out of the login token, and a deny rule names a group: \
+                           let it list only the groups that are assigned to this application";
+            BrokerError::new(ErrorCode::Unauthenticated, message)
+        })
     }
 
     /// Logs in a client with the password or token in its authorization header, and returns the client's rights. Checks

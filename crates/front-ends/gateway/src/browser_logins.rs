@@ -11,7 +11,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures_util::future::BoxFuture;
-use highwater_access::TokenUser;
+use highwater_access::{Affiliation, TokenUser};
 use highwater_broker::{Broker, BrokerError};
 use highwater_proto::internal::v1::{LoginUse, UseBrowserLoginRequest, UseBrowserLoginResponse};
 use highwater_types::{ErrorCode, NodeId, TimestampMs};
@@ -80,10 +80,13 @@ impl<'a> BrowserLogins<'a> {
 
     /// Returns the rights for one request with a cookie.
     pub async fn check(self, secret: &str, host: Option<IpAddr>) -> Result<Rights, BrokerError> {
-        let UseBrowserLoginResponse { user, is_account, .. } =
+        let UseBrowserLoginResponse { user, is_account, subject, groups, .. } =
             self.use_at_issuer(secret, LoginUse::Unspecified).await?;
         let valid_until = TimestampMs(self.broker.clock().latest().0 + REQUEST_LIFETIME_MS);
-        let rights = self.access.rights(Principal::TokenUser(TokenUser { user, valid_until }), host);
+        let rights = self.access.rights(
+            Principal::TokenUser(TokenUser { user, valid_until }, Affiliation { subject, groups }),
+            host,
+        );
         Ok(if is_account { rights.of_account() } else { rights })
     }
 
@@ -113,9 +116,9 @@ impl<'a> BrowserLogins<'a> {
         };
         let rights = found.filter(is_valid).ok_or_else(|| ended(purpose))?.rights;
         let user = rights.user().expect("only a user has a login").to_owned();
-        let is_account = rights.is_account();
+        let (is_account, Affiliation { subject, groups }) = (rights.is_account(), rights.affiliation());
         let secret = if carrier == Carrier::Link { self.issue(rights, Carrier::Cookie) } else { secret };
-        Ok(UseBrowserLoginResponse { user, secret, is_account })
+        Ok(UseBrowserLoginResponse { user, secret, is_account, subject, groups })
     }
 
     fn use_at_issuer(

@@ -7,6 +7,7 @@
 //! forward the call back and forth forever. The [`FORWARDED`] header marks a forwarded call. The login layer strips
 //! this header from client calls, so clients cannot set it themselves.
 
+mod caller;
 mod connection_pool;
 mod produce_upstream;
 
@@ -26,7 +27,6 @@ use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::monitor_service_client::MonitorServiceClient;
 use highwater_types::topic_name::DELAYED_TOPIC;
 use highwater_types::{ErrorCode, NodeId, PartitionIndex, limits};
-use http::HeaderValue;
 use tokio::time::{Instant, timeout_at};
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
@@ -39,20 +39,12 @@ use crate::convert::broker_error::from_status;
 use crate::dial::Dial;
 use crate::request_id::propagate_request_id;
 
+pub use self::caller::caller_named_in;
 pub(crate) use self::connection_pool::CallSlot;
 pub(crate) use self::produce_upstream::{Outcome, ProduceUpstreams};
 
 /// Header that marks a forwarded call. Its value is the id of the forwarding node.
 pub const FORWARDED: &str = "highwater-forwarded";
-
-/// Header of a forwarded call that contains the user name of the client.
-pub const CALLER: &str = "highwater-caller";
-
-/// Header of a forwarded call that contains the IP address of the client.
-pub const CALLER_HOST: &str = "highwater-caller-host";
-
-/// Header of a forwarded call whose client has logged in with the password of an account.
-pub const CALLER_IS_ACCOUNT: &str = "highwater-caller-is-account";
 
 /// Sender of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -142,17 +134,7 @@ impl Forwarding {
         request.metadata_mut().insert(FORWARDED, MetadataValue::from(self.node.0));
         let headers = request.metadata_mut().as_mut();
         propagate_request_id(headers);
-        if let Some(user) = self.sender.user() {
-            // A name with control characters is not a valid header value, so send an empty name instead. No access rule
-            // can contain either name, so the user's rights stay the same.
-            let user = HeaderValue::from_bytes(user.as_bytes());
-            headers.insert(CALLER, user.unwrap_or_else(|_| HeaderValue::from_static("")));
-            let host = self.sender.host().and_then(|host| HeaderValue::from_str(&host.to_string()).ok());
-            host.map(|host| headers.insert(CALLER_HOST, host));
-            if self.sender.is_account() {
-                headers.insert(CALLER_IS_ACCOUNT, HeaderValue::from_static("true"));
-            }
-        }
+        caller::name_in(headers, &self.sender);
         request
     }
 

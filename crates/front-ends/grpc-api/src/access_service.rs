@@ -2,13 +2,13 @@
 
 mod quotas;
 
-use highwater_access::{ADMIN, AccessRule, Operation, Pattern, Permission, ResourceKind, RuleUser};
+use highwater_access::{
+    ADMIN, AccessRule, AddressRange, Operation, Pattern, Permission, ResourceKind, RuleUser,
+};
 use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::{BrokerError, Carrier, to};
-use highwater_listener::connection::ConnectionInfo;
 use highwater_proto::v1;
 use highwater_proto::v1::access_service_server::AccessService;
-use highwater_tls::CertificateOwner;
 use highwater_types::TimestampMs;
 use tonic::{Request, Response, Status};
 
@@ -121,9 +121,8 @@ impl AccessService for Api {
     ) -> Result<Response<v1::RevokeCertificatesResponse>, Status> {
         let session = self.session(&request);
         let grant = session.grant(to::AlterCluster, "RevokeCertificates").map_err(status)?;
-        let (connection, now) = (ConnectionInfo::of(&request), self.gateway.clock().now());
-        let user = request.into_inner().user;
-        let own = connection.and_then(|connection| own_certificate(&connection, &user));
+        let (user, now) = (request.into_inner().user, self.gateway.clock().now());
+        let own = session.rights().own_certificate(&user);
         let issued_before = revoked_before(&user, own, now).map_err(status)?;
         let revoked = grant.revoke_certificates(&user, issued_before).await;
         let metadata_version = revoked.map_err(status)?;
@@ -148,14 +147,6 @@ impl AccessService for Api {
             url += &format!("#/login/{}", self.gateway.browser_logins().issue(rights, Carrier::Link));
         }
         Ok(Response::new(v1::CreateConsoleLinkResponse { url }))
-    }
-}
-
-/// Returns the issue time of the caller's certificate, if it belongs to this user.
-fn own_certificate(connection: &ConnectionInfo, user: &str) -> Option<TimestampMs> {
-    match connection.owner.certified()? {
-        CertificateOwner::User(owner) if owner == user => connection.owner.issued_at(),
-        _ => None,
     }
 }
 
@@ -205,10 +196,11 @@ fn read_rule(rule: v1::AccessRule) -> Result<AccessRule, BrokerError> {
         Kind::TransactionalId => ResourceKind::TransactionalId,
         Kind::Subject => ResourceKind::Subject,
     };
-    let host = Some(rule.host).filter(|host| !host.is_empty()).map(|host| host.parse()).transpose();
+    let host =
+        Some(rule.host).filter(|host| !host.is_empty()).map(|host| host.parse::<AddressRange>()).transpose();
     Ok(AccessRule {
         user: if rule.user == ALL { RuleUser::Everyone } else { RuleUser::Named(rule.user) },
-        host: host.map_err(|_| invalid("the host of an access rule must be an IP address"))?,
+        host: host.map_err(|error| invalid(&error.to_string()))?,
         operation,
         permission: if rule.deny { Permission::Deny } else { Permission::Allow },
         kind,

@@ -103,6 +103,8 @@ pub(crate) fn backup_status(status: BackupStatus) -> v1::BackupStatus {
         age_ms: status.newest.map(|(_, age)| age.as_millis() as u64),
         stale_partitions: status.stale_partitions,
         needs_source: status.needs_source,
+        standby_interval_ms: status.standby.map(|(standby, _)| standby.interval.as_millis() as u64),
+        standby_age_ms: status.standby.and_then(|(_, age)| age).map(|age| age.as_millis() as u64),
         ..v1::BackupStatus::default()
     };
     let mut problems = BTreeMap::<String, Vec<String>>::new();
@@ -135,8 +137,9 @@ fn cluster(name_or_id: String) -> Option<String> {
 }
 
 fn choice(choice: Option<v1::RestorePointChoice>) -> PointChoice {
-    let v1::RestorePointChoice { cluster_id, number, until_ms } = choice.unwrap_or_default();
+    let v1::RestorePointChoice { cluster_id, number, until_ms, allow_incomplete } = choice.unwrap_or_default();
     PointChoice {
+        allows_incomplete: allow_incomplete,
         cluster: cluster(cluster_id),
         until: until_ms.map(TimestampMs),
         number: number.map(PointNumber),

@@ -9,16 +9,15 @@
 //! without logins, nodes that run an earlier version call each other on the client port.
 
 use std::future::ready;
-use std::net::IpAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use futures_util::future::Either;
 use highwater_access::ADMIN;
 use highwater_gateway::BrokerError;
-use highwater_gateway::access::{Access, CertificateLogin, Login, Principal, Rights};
+use highwater_gateway::access::{Access, Login, Principal, Rights};
 use highwater_gateway::convert::broker_error::status;
-use highwater_gateway::forward::{CALLER, CALLER_HOST, CALLER_IS_ACCOUNT, FORWARDED};
+use highwater_gateway::forward::{FORWARDED, caller_named_in};
 use highwater_listener::connection::{ConnectionInfo, Entrance};
 use highwater_tls::CertificateOwner;
 use highwater_types::{ErrorCode, NodeId, TimestampMs};
@@ -219,14 +218,7 @@ impl LoginLayer {
                            not know it yet";
             return Err(BrokerError::new(ErrorCode::Unavailable, message));
         }
-        let Some(caller) = headers.get(CALLER) else { return Ok(Rights::of_node()) };
-        let malformed = |_| BrokerError::invalid_request("the sender of a forwarded call cannot be read");
-        let user = str::from_utf8(caller.as_bytes()).map_err(malformed)?;
-        let host: Option<IpAddr> = headers.get(CALLER_HOST).and_then(|host| host.to_str().ok()?.parse().ok());
-        // The forwarding node has already checked the login.
-        let login = CertificateLogin { user: user.to_owned(), issued_at: None };
-        let rights = access.forwarded_rights(Principal::CertifiedUser(login), host);
-        Ok(if headers.contains_key(CALLER_IS_ACCOUNT) { rights.of_account() } else { rights })
+        caller_named_in(headers, access)
     }
 }
 

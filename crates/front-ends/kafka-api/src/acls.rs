@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use highwater_access::{AccessRule, Operation, Pattern, Permission, Resource, ResourceKind, RuleUser};
+use highwater_access::{
+    AccessRule, AddressRange, Operation, Pattern, Permission, Resource, ResourceKind, RuleUser,
+};
 use highwater_gateway::{AccessRecords, to};
 use highwater_kafka_wire::ErrorCode as Kafka;
 use highwater_kafka_wire::messages::create_acls::{
@@ -28,7 +30,6 @@ const PREFIXED: i8 = 4;
 const DENY: i8 = 2;
 const ALLOW: i8 = 3;
 const WILDCARD: &str = "*";
-const USER: &str = "User:";
 /// Kafka's code for the first operation in [`Operation::ALL`].
 const FIRST_OPERATION: i8 = 2;
 /// Kafka's codes for the resource types.
@@ -194,14 +195,15 @@ fn read_rule(rule: AclCreation) -> Result<AccessRule, Rejection> {
     let invalid = |message: &str| Rejection::new(Kafka::InvalidRequest, message);
     let kind = KINDS.iter().find(|(number, _)| *number == rule.resource_type).map(|(_, kind)| *kind);
     let kind = kind.ok_or_else(|| invalid("access rules are for topics, groups and the cluster"))?;
-    let user = rule.principal.strip_prefix(USER).ok_or_else(|| invalid("the principal must be 'User:name'"))?;
+    let user = RuleUser::of_principal(&rule.principal);
+    let user = user.ok_or_else(|| invalid("the principal must be 'User:name' or 'Group:name'"))?;
     let operation = rule.operation.checked_sub(FIRST_OPERATION).and_then(|place| usize::try_from(place).ok());
     let operation = operation.and_then(|place| Operation::ALL.get(place).copied());
     Ok(AccessRule {
-        user: if user == WILDCARD { RuleUser::Everyone } else { RuleUser::Named(user.to_owned()) },
+        user,
         host: match rule.host.as_str() {
             WILDCARD => None,
-            host => Some(host.parse().map_err(|_| invalid("the host must be an IP address or '*'"))?),
+            host => Some(host.parse::<AddressRange>().map_err(|error| invalid(&error.to_string()))?),
         },
         operation: operation.ok_or_else(|| invalid("there is no such operation"))?,
         permission: match rule.permission_type {
@@ -230,15 +232,11 @@ fn write_rule(rule: &AccessRule) -> WireRule {
         Pattern::Literal(name) => (name.clone(), LITERAL),
         Pattern::Prefix(name) => (name.clone(), PREFIXED),
     };
-    let user = match &rule.user {
-        RuleUser::Everyone => WILDCARD,
-        RuleUser::Named(user) => user,
-    };
     WireRule {
         kind,
         name,
         pattern,
-        principal: format!("{USER}{user}"),
+        principal: rule.user.principal(),
         host: rule.host.map_or_else(|| WILDCARD.to_owned(), |host| host.to_string()),
         operation: place.and_then(|place| i8::try_from(place).ok()).unwrap_or_default() + FIRST_OPERATION,
         permission: if rule.permission == Permission::Deny { DENY } else { ALLOW },

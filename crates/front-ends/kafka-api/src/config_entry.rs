@@ -25,7 +25,9 @@ impl ConfigType {
             SettingType::Ratio => Self::Double,
             _ if setting.is_boolean() => Self::Boolean,
             _ if is_list(setting) => Self::List,
-            SettingType::Choice { .. } | SettingType::Replicas | SettingType::Name => Self::String,
+            SettingType::Choice { .. } | SettingType::Replicas | SettingType::Name | SettingType::Text => {
+                Self::String
+            }
         }
     }
 }
@@ -90,7 +92,9 @@ impl ConfigEntry {
 
     /// Sets a value that takes precedence over the current one. `name` is the setting that contains it.
     pub(crate) fn override_value(&mut self, name: &'static str, value: &str, source: ConfigSource) {
-        self.value = Some(value.to_owned());
+        // Java prints each ratio with a point, and tools compare the texts.
+        let fraction = if self.value_type == ConfigType::Double && !value.contains('.') { ".0" } else { "" };
+        self.value = Some(format!("{value}{fraction}"));
         self.source = source;
         self.synonyms.insert(0, Synonym { name, value: self.value.clone(), source });
     }

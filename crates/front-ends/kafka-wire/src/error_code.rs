@@ -10,6 +10,14 @@ macro_rules! error_codes {
         }
 
         impl ErrorCode {
+            /// Returns `None` for a code that Highwater never sends.
+            pub fn from_code(code: i16) -> Option<Self> {
+                match code {
+                    $($code => Some(Self::$name),)*
+                    _ => None,
+                }
+            }
+
             /// Returns the number that represents the error in a response.
             pub fn code(self) -> i16 {
                 match self {

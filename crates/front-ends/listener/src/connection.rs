@@ -17,7 +17,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use highwater_gateway::access::logins::Logins;
-use highwater_tls::{Application, CertificateOwner, PeerOwner, ServerStream, Sniffed};
+use highwater_tls::{Application, PeerOwner, ServerStream, Sniffed};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::OwnedSemaphorePermit;
@@ -242,15 +242,12 @@ impl ConnectionInfo {
     /// Returns whether the client has logged in with a certificate, a password or a token. If it needs no login,
     /// returns whether it has sent a request.
     pub(crate) fn is_known(&self) -> bool {
-        self.owner.certified().is_some() || self.logins.is_known()
+        self.owner.certified().is_some() || self.owner.user().is_some() || self.logins.is_known()
     }
 
     /// Returns the user who has logged in, in any way.
     pub fn user(&self) -> Option<String> {
-        self.logins.user().or_else(|| match self.owner.certified()? {
-            CertificateOwner::User(user) => Some(user.clone()),
-            CertificateOwner::Node(_) => None,
-        })
+        self.logins.user().or_else(|| self.owner.user().map(str::to_owned))
     }
 
     /// Notes what the client calls itself. Only its first name counts.

@@ -1,6 +1,7 @@
 //! `highwater acl`: lists, adds and removes access rules.
 
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use highwater_access::AddressRange;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
@@ -18,6 +19,7 @@ pub(crate) enum AclCommand {
         "highwater acl add billing read --topic orders",
         "highwater acl add shop write --topic 'orders-*'          # all topics with this prefix",
         "highwater acl add shop write --subject 'com.example.*'   # may register these schemas",
+        "highwater acl add Group:devs read --topic '*' --host 10.1.0.0/16",
         "highwater acl add '*' all --group tests --deny",
     ))]
     Add(RuleArgs),
@@ -28,8 +30,9 @@ pub(crate) enum AclCommand {
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("resource").required(true)))]
 pub(crate) struct RuleArgs {
-    /// Name of the user, or * for everyone. In a cluster without logins, all clients are the user ANONYMOUS, and only
-    /// deny rules for topics, groups and transactional ids apply, including those of a user who logs in anyway
+    /// A user, the subject of a certificate, `Group:NAME`, or * for everyone. In a cluster without logins, all clients
+    /// are the user ANONYMOUS, and only deny rules for topics, groups and transactional ids apply, including those of a
+    /// user who logs in anyway
     user: String,
     /// Operation to allow or deny
     operation: Operation,
@@ -49,9 +52,9 @@ pub(crate) struct RuleArgs {
     /// Apply the rule to the cluster itself
     #[arg(long, group = "resource")]
     cluster: bool,
-    /// Apply the rule only to connections from this IP address
+    /// Apply the rule only to connections from this IP address, or from a range such as 10.1.0.0/16
     #[arg(long, value_name = "ADDRESS")]
-    host: Option<std::net::IpAddr>,
+    host: Option<AddressRange>,
     /// Deny the operation instead of allowing it. Deny rules override allow rules
     #[arg(long)]
     deny: bool,
@@ -92,6 +95,10 @@ pub(crate) async fn run(command: AclCommand, client: &Client, format: OutputForm
                     "warning: a deny rule for the cluster has no effect on nodes with `insecure` or without certificates",
                 );
             }
+            if is_misprinted_subject(&args.user) {
+                say("warning: this fits no certificate; write its subject as \
+                     `openssl x509 -noout -subject -nameopt RFC2253,-esc_msb` prints it, such as CN=bob,O=Shop");
+            }
             (rule, "added")
         }
         AclCommand::Remove(args) => {
@@ -107,6 +114,12 @@ pub(crate) async fn run(command: AclCommand, client: &Client, format: OutputForm
         OutputFormat::Json => print_json(&view(&rule)),
         OutputFormat::Table => print_text(&format!("{done}: {}\n", sentence(&rule))),
     }
+}
+
+/// Recognizes the forms in which openssl and keytool print a subject by default.
+fn is_misprinted_subject(user: &str) -> bool {
+    let has_space_after_comma = user.replace("\\,", "").contains(", ");
+    user.contains('=') && (user.starts_with('/') || user.contains(" = ") || has_space_after_comma)
 }
 
 fn list(rules: &[AccessRule], format: OutputFormat) -> Result<(), CliError> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,8 +11,8 @@ use bytes::Bytes;
 use futures_util::future::{self, BoxFuture, Either, Shared};
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt as _, TryStreamExt as _};
-use highwater_storage::disk::{Disk, blocking};
-use highwater_types::{ClusterId, MetadataVersion, PartitionId, Random, RestorePointId, mutant};
+use highwater_storage::disk::{Disk, RealDisk, blocking};
+use highwater_types::{ClusterId, MetadataVersion, PartitionId, Random, RestorePointId, SystemRandom, mutant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
@@ -92,6 +93,12 @@ impl Archive {
         Self::with_restore_bucket(bucket, None, cluster, disk, random, cache_bytes_max)
     }
 
+    /// Like [`Archive::new`], for a command that works on one folder, and reads no cold records.
+    pub fn of_command(bucket: &Arc<dyn Bucket>, folder: ClusterId) -> Arc<Self> {
+        let disk = Arc::new(RealDisk::new(PathBuf::new()));
+        Self::new(Arc::clone(bucket), folder, disk, Arc::new(SystemRandom), 0)
+    }
+
     /// Like [`Archive::new`], and looks for the folders of other clusters in `restore_bucket` too.
     pub fn with_restore_bucket(
         bucket: Arc<dyn Bucket>,
@@ -123,6 +130,11 @@ impl Archive {
     /// Names the bucket in which a restore looks first.
     pub fn restore_address(&self) -> String {
         self.restore_bucket.as_ref().unwrap_or(&self.bucket).to_string()
+    }
+
+    /// Returns whether restores have a bucket of their own.
+    pub fn has_restore_bucket(&self) -> bool {
+        self.restore_bucket.is_some()
     }
 
     /// Returns the cluster whose folder this node writes to.
@@ -235,12 +247,17 @@ impl Archive {
         self: Arc<Self>,
         id: RestorePointId,
     ) -> Result<Arc<RestorePoint>, ArchiveError> {
+        self.examine_point(id).await.map_err(|error| self.noted(error))
+    }
+
+    /// Like [`Archive::download_point`], for a point whose loss is not among this cluster's [`Archive::losses`].
+    pub async fn examine_point(&self, id: RestorePointId) -> Result<Arc<RestorePoint>, ArchiveError> {
         let key = id.to_string();
-        let bytes = self.get(&key, None).await?;
+        let bytes = self.get_unnoted(&key, None).await?;
         match blocking(&*self.disk, move || RestorePoint::decode_object(bytes)).await {
             Ok(point) if point.id == id => Ok(Arc::new(point)),
-            Ok(_) => Err(self.damaged(&key, FormatError::Part("name"))),
-            Err(reason) => Err(self.damaged(&key, reason)),
+            Ok(_) => Err(ArchiveError::Damaged { key, reason: FormatError::Part("name") }),
+            Err(reason) => Err(ArchiveError::Damaged { key, reason }),
         }
     }
 

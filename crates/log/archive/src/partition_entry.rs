@@ -56,6 +56,11 @@ impl PartitionEntry {
         self.manifest.objects.iter().chain(&self.tail)
     }
 
+    /// Returns the objects that have records from the log start on.
+    pub fn live_objects(&self) -> impl Iterator<Item = &ObjectRecord> {
+        self.objects().filter(|object| object.next_offset() > self.start)
+    }
+
     /// Takes over the tail of an earlier entry, with the bounds that say which manifest it continues.
     pub fn adopt_tail(&mut self, earlier: &Self) {
         self.manifest = Manifest { bounds: earlier.manifest.bounds, ..Manifest::default() };
@@ -78,7 +83,7 @@ impl PartitionEntry {
             has_returned: false,
             ..self.manifest.bounds
         };
-        let objects = self.objects().filter(|object| object.next_offset() > self.start).cloned().collect();
+        let objects = self.live_objects().cloned().collect();
         let manifest = Manifest { version: ManifestVersion(1), bounds, objects };
         if manifest.is_valid() { Ok(manifest) } else { Err(FormatError::Part("list of objects")) }
     }

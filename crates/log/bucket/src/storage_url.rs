@@ -104,6 +104,24 @@ impl FromStr for StorageUrl {
 }
 
 impl StorageUrl {
+    /// Like [`StorageUrl::open`], with this process's environment. A second bucket may belong to another account, so
+    /// variables that start with `{prefix}AWS_` replace all that start with `AWS_`.
+    ///
+    /// # Errors
+    /// Returns an error if credentials are missing, or if a variable is invalid.
+    pub fn open_with_variables(&self, prefix: &str) -> Result<Arc<dyn Bucket>, OpenError> {
+        let all = std::env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        let all: Vec<_> = all.filter(|(_, value)| !value.is_empty()).collect();
+        let own =
+            all.iter().filter_map(|(name, value)| Some((name.strip_prefix(prefix)?.to_owned(), value.clone())));
+        let own: Vec<_> = own.filter(|(name, _)| name.starts_with("AWS_")).collect();
+        // The other variables name the proxies.
+        let shared: Vec<_> =
+            all.into_iter().filter(|(name, _)| own.is_empty() || !name.starts_with("AWS_")).collect();
+        self.open(own.into_iter().chain(shared))
+    }
+
     /// Builds the client, without sending a request. `variables` is the process's environment.
     ///
     /// # Errors

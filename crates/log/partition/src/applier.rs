@@ -206,6 +206,14 @@ pub(crate) fn for_restore(
     Ok(applier.snapshot())
 }
 
+/// Returns the state for a restore of records from another broker. They have no transactions, but their offsets may have
+/// gaps. `records_end` is the offset after the last one.
+pub fn state_with_gaps(records_end: Offset) -> Bytes {
+    let (applier, applied) = PartitionApplier::new();
+    applied.transactions.lock().records_end = Some(records_end);
+    applier.snapshot()
+}
+
 /// Returns the first offset of the oldest transaction that is open in a snapshot.
 pub(crate) fn first_open_in(state: &[u8]) -> Result<Option<Offset>, RestoreError> {
     let (_, _, transactions, _) = decode(state)?;

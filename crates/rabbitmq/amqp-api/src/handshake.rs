@@ -173,7 +173,7 @@ fn start(info: &ConnectionInfo, login: Login) -> ConnectionStart {
         ("platform", text(platform)),
     ];
     let mut mechanisms = vec![PLAIN, AMQPLAIN];
-    if info.owner.certified().is_some() {
+    if info.owner.subject().is_some() {
         mechanisms.push(EXTERNAL);
     }
     if login == Login::NotRequired {
@@ -200,9 +200,9 @@ async fn log_in(
     let password = match login.mechanism.as_str() {
         PLAIN => plain(response),
         AMQPLAIN => amqplain(response),
-        EXTERNAL if info.owner.certified().is_some() => {
+        EXTERNAL if info.owner.subject().is_some() => {
             let rights = access.rights_of(&info.owner, info.peer);
-            // The certificate may have been revoked, or belong to a node.
+            // The certificate may have been revoked, or be no user under the mapping.
             rights.check_login().map_err(refused)?;
             return Ok((rights, None));
         }

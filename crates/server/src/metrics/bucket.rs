@@ -42,6 +42,20 @@ fn of_backup() -> Vec<Metric> {
             ),
             |status, _| Some(status.stale_partitions.into()),
         ),
+        Metric(
+            Family::gauge(
+                "highwater_standby_age_seconds",
+                "Age of the newest consistent and complete point that a standby could restore, if there is one.",
+            ),
+            |status, _| status.standby?.1.map(|age| age.as_secs()),
+        ),
+        Metric(
+            Family::gauge(
+                "highwater_standby_interval_seconds",
+                "Time between two restore points of a standby's source. Only in a standby.",
+            ),
+            |status, _| status.standby.map(|(standby, _)| standby.interval.as_secs()),
+        ),
     ]
 }
 

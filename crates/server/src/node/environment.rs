@@ -76,7 +76,7 @@ pub fn load_certificates(config: &NodeConfig) -> Result<Option<NodeTls>, StartEr
 /// # Errors
 /// Returns an error if the process's environment has no credentials for it.
 pub fn open_bucket(config: &NodeConfig) -> Result<Option<Arc<dyn Bucket>>, StartError> {
-    Ok(config.storage_url.as_ref().map(|url| url.open(variables())).transpose()?)
+    Ok(config.storage_url.as_ref().map(|url| url.open_with_variables("")).transpose()?)
 }
 
 /// Like [`open_bucket`], for [`NodeConfig::storage_restore_url`]. That bucket may belong to another account, so
@@ -85,18 +85,8 @@ pub fn open_bucket(config: &NodeConfig) -> Result<Option<Arc<dyn Bucket>>, Start
 /// # Errors
 /// Returns an error if the process's environment has no credentials for it.
 pub fn open_restore_bucket(config: &NodeConfig) -> Result<Option<Arc<dyn Bucket>>, StartError> {
-    let Some(url) = &config.storage_restore_url else { return Ok(None) };
-    let own: Vec<_> = variables()
-        .filter(|(_, value)| !value.is_empty())
-        .filter_map(|(name, value)| Some((format!("AWS_{}", name.strip_prefix("RESTORE_AWS_")?), value)))
-        .collect();
-    // The other variables name the proxies.
-    let shared: Vec<_> = variables().filter(|(name, _)| own.is_empty() || !name.starts_with("AWS_")).collect();
-    url.open(own.into_iter().chain(shared)).map(Some).map_err(StartError::RestoreBucket)
-}
-
-fn variables() -> impl Iterator<Item = (String, String)> {
-    std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
+    let opened = config.storage_restore_url.as_ref().map(|url| url.open_with_variables("RESTORE_"));
+    opened.transpose().map_err(StartError::RestoreBucket)
 }
 
 impl NodeEnvironment {

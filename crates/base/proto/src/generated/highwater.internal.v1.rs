@@ -1110,6 +1110,12 @@ pub struct UseBrowserLoginResponse {
     /// Whether the user has logged in with the password of a RabbitMQ account.
     #[prost(bool, tag = "3")]
     pub is_account: bool,
+    /// The subject of the certificate with which it has logged in.
+    #[prost(string, optional, tag = "4")]
+    pub subject: ::core::option::Option<::prost::alloc::string::String>,
+    /// The groups in the token with which it has logged in.
+    #[prost(string, repeated, tag = "5")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Request of CallBackups.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

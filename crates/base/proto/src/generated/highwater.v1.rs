@@ -27,6 +27,9 @@ pub struct RestorePointChoice {
     /// It was taken at this time or before, in milliseconds since 1970.
     #[prost(int64, optional, tag = "3")]
     pub until_ms: ::core::option::Option<i64>,
+    /// Restore it even if the bucket lacks some of its objects. Readers then stop at the missing records.
+    #[prost(bool, tag = "4")]
+    pub allow_incomplete: bool,
 }
 /// Request of CreateRestorePoint.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -217,6 +220,12 @@ pub struct BackupStatus {
     /// Replicas of the partitions whose restored records have not yet returned to all their nodes.
     #[prost(uint32, tag = "21")]
     pub returning_replicas: u32,
+    /// Only in a standby, which is an empty cluster with storage.restore_url: the time between two points of its source.
+    #[prost(uint64, optional, tag = "22")]
+    pub standby_interval_ms: ::core::option::Option<u64>,
+    /// Age of the newest consistent and complete point that a standby could restore. Absent if there is none.
+    #[prost(uint64, optional, tag = "23")]
+    pub standby_age_ms: ::core::option::Option<u64>,
 }
 /// Generated client implementations.
 pub mod backup_service_client {
@@ -1672,6 +1681,19 @@ pub struct NodeReport {
     /// How far the node is in preparing its stop.
     #[prost(enumeration = "StopPhase", tag = "15")]
     pub stop_phase: i32,
+    /// Some of the users as whom certificates with different subjects have logged in on the node.
+    #[prost(message, repeated, tag = "16")]
+    pub shared_users: ::prost::alloc::vec::Vec<SharedUser>,
+}
+/// A user that several subjects are mapped to, because they have the same common name.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedUser {
+    /// Name of the user.
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+    /// Some of the subjects.
+    #[prost(string, repeated, tag = "2")]
+    pub subjects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A fault of a node that still runs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -23,6 +23,8 @@ pub enum SettingType {
     Replicas,
     /// The name of a cluster, or nothing.
     Name,
+    /// Any text. Whoever uses the setting checks it before it is proposed.
+    Text,
     /// One of a fixed set of words.
     Choice {
         /// Valid words.
@@ -39,7 +41,7 @@ pub(super) enum Value {
     Number(i64),
     /// Value of a [`SettingType::Ratio`].
     Ratio(f64),
-    /// Value of a [`SettingType::Replicas`] or a [`SettingType::Name`].
+    /// Value of a [`SettingType::Replicas`], a [`SettingType::Name`] or a [`SettingType::Text`].
     Text(String),
     /// Value of a [`SettingType::Choice`].
     Choice(&'static str),
@@ -243,6 +245,7 @@ impl Setting {
                 true => Ok(Value::Text(text.to_owned())),
                 false => Err(ConfigError::NotAName { name: self.name, value: text.to_owned() }),
             },
+            SettingType::Text => Ok(Value::Text(text.to_owned())),
             SettingType::Replicas => {
                 let is_number = |text: &str| text.parse::<u32>().is_ok();
                 let is_replica =

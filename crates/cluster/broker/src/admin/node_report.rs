@@ -53,6 +53,10 @@ impl Admin {
             set_aside_bytes: self.replicas.damage().set_aside_bytes.load(Ordering::Relaxed),
             read_only: self.cluster.read_only(),
             tls: self.tls.get().map(|report| report()),
+            shared_users: self
+                .shared_users
+                .get()
+                .map_or_else(Vec::new, |shared| shared(&self.cluster.subject_mapping())),
             quarantined: self.replicas.damaged_replicas(),
             failed: self.replicas.failed(),
             faults: self.faults(),

@@ -18,6 +18,8 @@ pub struct PointChoice {
     pub until: Option<TimestampMs>,
     /// Points of two histories may have the same number, so `until` may still be needed.
     pub number: Option<PointNumber>,
+    /// Whether a restore may use a point although the bucket lacks some of its objects.
+    pub allows_incomplete: bool,
 }
 
 /// Whose points may be chosen.

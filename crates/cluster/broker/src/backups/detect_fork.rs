@@ -90,7 +90,9 @@ impl Backups {
     pub(super) async fn report_fork(&self) -> Result<(), BrokerError> {
         let archive = self.archive()?;
         self.note(Work::Fork, Some(FORK_TEXT.to_owned()));
-        archive.put(&key_of_fork(archive.cluster()), vec![Bytes::from_static(FORK_TEXT.as_bytes())]).await?;
+        archive
+            .put(&Stamp::key_of_fork(archive.cluster()), vec![Bytes::from_static(FORK_TEXT.as_bytes())])
+            .await?;
         self.ask_all_to_check().await
     }
 
@@ -133,11 +135,6 @@ impl Backups {
     }
 }
 
-/// This object exists from the detection of a fork until an operator ends it.
-pub(super) fn key_of_fork(cluster: ClusterId) -> String {
-    format!("{}/fork", Stamp::folder(cluster))
-}
-
 fn key_of_signal(cluster: ClusterId) -> String {
     format!("{}/signal", Stamp::folder(cluster))
 }
@@ -147,7 +144,8 @@ pub(super) async fn list_stamps(archive: &Archive) -> Result<Stamps, ArchiveErro
     let mut sorted: Vec<_> = keys.iter().filter_map(|key| Stamp::parse(key)).collect();
     sorted.sort_unstable();
     sorted.dedup();
-    let folder = if keys.contains(&key_of_fork(archive.cluster())) { Folder::Forked } else { Folder::Own };
+    let folder =
+        if keys.contains(&Stamp::key_of_fork(archive.cluster())) { Folder::Forked } else { Folder::Own };
     Ok(Stamps { sorted, folder })
 }
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use highwater_archive::{Archive, ArchiveError, Call, PointKind, PointRequest, total_bytes};
 use highwater_controller::BackupRecords;
-use highwater_types::{RestorePointId, TimestampMs};
+use highwater_types::{RestorePointId, Stamp, TimestampMs};
 use tokio::time::{Instant, sleep};
 
-use super::detect_fork::{Folder, delete_stamps, key_of_fork, list_stamps};
+use super::detect_fork::{Folder, delete_stamps, list_stamps};
 use super::{Backups, PointChoice, RETRY_PAUSE, metadata_of};
 use crate::error::BrokerError;
 
@@ -37,7 +37,7 @@ impl Backups {
             self.delete_other_points(archive).await?;
             delete_stamps(archive, &stamps).await?;
             // The report of the fork goes last, so that no sweep begins early and an interrupted call can be repeated.
-            archive.delete(&[key_of_fork(archive.cluster())]).await?;
+            archive.delete(&[Stamp::key_of_fork(archive.cluster())]).await?;
             self.check_folder().await?;
             self.ask_all_to_check().await
         })
@@ -135,7 +135,7 @@ async fn inspect_folder(
     points: &[RestorePointId],
     chosen: RestorePointId,
 ) -> Result<Folder, ArchiveError> {
-    match archive.get(&key_of_fork(chosen.cluster), None).await {
+    match archive.get(&Stamp::key_of_fork(chosen.cluster), None).await {
         Err(ArchiveError::Missing { .. }) => {}
         found => return found.map(|_| Folder::Forked),
     }

@@ -95,7 +95,7 @@ impl Backups {
                 choice.number = Some(begun.number);
                 choice.until = Some(begun.at);
             }
-            let is_chosen_by_number = choice.number.is_some();
+            let (is_chosen_by_number, allows_incomplete) = (choice.number.is_some(), choice.allows_incomplete);
             let id = self.choose_point(choice, Source::OtherCluster).await?;
             let cluster_name = self.name_of(id.cluster).await?;
             let Chosen { point, saved, last_consistent } = self.download_chosen(id).await?;
@@ -105,6 +105,9 @@ impl Backups {
                 }
                 // This plan only validates. The metadata leader makes the one that it commits from its own metadata.
                 self.plan(&saved, id)?;
+                if !allows_incomplete {
+                    self.require_complete(id, None).await?;
+                }
                 if mode == RestoreMode::Apply {
                     let version: MetadataVersion = self.call_metadata_leader(Call::RestoreCluster(id)).await?;
                     self.wait_for_metadata(version).await?;
@@ -226,6 +229,9 @@ impl Backups {
         let (placement, mut overrides) =
             restored_topic(&image, saved, topic, self.random.next_u64()).map_err(|error| refused(&error))?;
         overrides.extend(request.configs.clone());
+        if !request.point.allows_incomplete {
+            self.require_complete(point, Some(topic.id)).await?;
+        }
         let change = BackupChange::RestoreTopic {
             topic: TopicId::draw(&*self.random),
             name: request.new_name.clone(),

@@ -10,7 +10,7 @@ use highwater_types::{NodeId, RestorePointId};
 use tokio::time::timeout;
 
 use super::check_bucket::is_needed;
-use super::{Backups, Work};
+use super::{Backups, Standby, Work};
 
 /// An operator gets the status at once, without the nodes that hang.
 const REPORT_WAIT: Duration = Duration::from_secs(1);
@@ -32,6 +32,8 @@ pub struct BackupStatus {
     pub stale_partitions: u32,
     /// Whether the folder of another cluster may still be needed.
     pub needs_source: bool,
+    /// What the cluster would restore if it is a standby, and the age of that point.
+    pub standby: Option<(Standby, Option<Duration>)>,
     /// This node's traffic with the bucket.
     pub transfers: Transfers,
     /// This node's report comes first.
@@ -58,6 +60,7 @@ impl Backups {
             newest: records.newest.filter(|point| point.is_restorable).map(|point| (point, age(point))),
             stale_partitions: records.stale_partitions,
             needs_source: records.borrows_since.is_some(),
+            standby: self.standby().map(|standby| (standby, standby.newest.map(age))),
             transfers: archive.map(|archive| archive.transfers()).unwrap_or_default(),
             reports: vec![(self.cluster.node(), self.report())],
         })

@@ -58,6 +58,11 @@ impl Cluster {
         Arc::clone(self.image().settings())
     }
 
+    /// Returns the rules that map the subject of a certificate to a user.
+    pub fn subject_mapping(&self) -> String {
+        self.image().subject_mapping().to_owned()
+    }
+
     /// Returns the cluster's own settings, the throttles, and the defaults for topics that were changed, ordered by name.
     pub fn cluster_settings(&self) -> Vec<ConfigEntry> {
         let settings = self.settings();

@@ -6,14 +6,18 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use highwater_consensus::RaftGroup;
+use highwater_controller::{MetadataImage, PartitionPhase};
 use highwater_group_coordinator::Shard;
 use highwater_partition::{OpenTransaction, Partition};
 use highwater_transactions::{Listing, Status, TransactionKey, shard_of_producer};
 use highwater_types::{Marker, PartitionId, PartitionIndex, ProducerEpoch, ProducerId};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Transactions;
 use super::send_markers::WRITE_TIMEOUT;
+
+/// The partitions of a restore start one by one, and each changes the metadata.
+const RESTORE_PAUSE: Duration = Duration::from_millis(200);
 
 /// What the coordinators have answered. One that has not answered denies nothing.
 #[derive(Default)]
@@ -26,8 +30,20 @@ struct Known {
 impl Transactions {
     /// Never returns. Each round repeats what has failed in the last one.
     pub(crate) async fn abort_orphans(&self, every: Duration) {
+        let (mut images, mut started) = (self.cluster.watch(), 0);
         loop {
-            sleep(every).await;
+            // Readers of a restored partition wait for this, so it runs as soon as one has a leader.
+            let restore = async {
+                while images.changed().await.is_ok() {
+                    sleep(RESTORE_PAUSE).await;
+                    let now = started_restored_partitions(&images.borrow_and_update());
+                    if std::mem::replace(&mut started, now) < now {
+                        return;
+                    }
+                }
+                std::future::pending().await
+            };
+            let _ = timeout(every, restore).await;
             self.compare_with_coordinators().await;
         }
     }
@@ -104,6 +120,14 @@ impl Known {
         self.listings.contains_key(&shard_of_producer(staged.producer))
             && self.unfinished.get(&staged.producer).is_none_or(|status| status.number != staged.number)
     }
+}
+
+fn started_restored_partitions(image: &MetadataImage) -> usize {
+    let restored = image.topics().filter(|topic| topic.restored_from.is_some());
+    restored
+        .flat_map(|topic| topic.partitions.iter())
+        .filter(|partition| partition.phase != PartitionPhase::Creating)
+        .count()
 }
 
 async fn abort_records(partition: &Partition, open: OpenTransaction) {

@@ -101,7 +101,7 @@ pub(super) fn read_rule(reader: Reader, rule: wire::AccessRule) -> Result<Access
     let host = rule.host.map(|host| host.parse()).transpose();
     Ok(AccessRule {
         user: rule.user.map_or(RuleUser::Everyone, RuleUser::Named),
-        host: host.map_err(|_| reader.malformed("the host of an access rule is no IP address"))?,
+        host: host.map_err(|_| reader.malformed("the host of an access rule is no address or range"))?,
         operation: value(reader, OPERATIONS, rule.operation)?,
         permission: if rule.denies { Permission::Deny } else { Permission::Allow },
         kind: value(reader, KINDS, rule.kind)?,

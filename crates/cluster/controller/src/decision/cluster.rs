@@ -79,5 +79,10 @@ pub(super) fn raise(
         return Err(MetadataError::NodesTooOld { level, nodes });
     }
     let raised = ClusterRecord { feature_level: level, ..cluster.clone() };
-    Ok(Decision::change(Outcome::Done, Effect::Cluster(raised), MetadataChange::FeatureLevelRaised))
+    // Only an upgraded cluster stores a mapping, so that resetting the settings never gives a certificate more rights.
+    let gains_identities = current < FeatureLevel::IDENTITIES && level >= FeatureLevel::IDENTITIES;
+    let mapping = gains_identities.then(|| settings::replace(image.settings().with_legacy_mapping()));
+    let (effects, changes) =
+        [(Effect::Cluster(raised), MetadataChange::FeatureLevelRaised)].into_iter().chain(mapping).unzip();
+    Ok(Decision::done(effects, changes))
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use highwater_types::dynamic_settings::{
-    AMQP_REMOTE_GUEST, CLUSTER_NAME, CLUSTER_SETTINGS, SHARE_ISOLATION_LEVEL, TRANSACTION_TIMEOUT_MAX,
-    needs_bucket,
+    AMQP_REMOTE_GUEST, CLUSTER_NAME, CLUSTER_SETTINGS, IDENTITY_SETTINGS, SHARE_ISOLATION_LEVEL,
+    TRANSACTION_TIMEOUT_MAX, needs_bucket,
 };
 use highwater_types::topic_config::{DELETION_PROTECTION, KEYED, SCHEMA_SETTINGS, Setting};
 use highwater_types::{ConfigOverrides, NodeId, TimestampMs, TopicConfig, TopicId, TopicName};
@@ -113,6 +113,9 @@ pub(super) fn check_level(
     }
     if setting.name == AMQP_REMOTE_GUEST {
         return image.require(FeatureLevel::RABBITMQ_PARITY);
+    }
+    if IDENTITY_SETTINGS.contains(&setting.name) {
+        return image.require(FeatureLevel::IDENTITIES);
     }
     if setting.name == CLUSTER_NAME {
         return image.require(FeatureLevel::CLUSTER_NAMES);

@@ -74,7 +74,7 @@ pub(super) fn with_balancing() -> (Effect, MetadataChange) {
     replace(settings)
 }
 
-fn replace(settings: SettingsRecords) -> (Effect, MetadataChange) {
+pub(super) fn replace(settings: SettingsRecords) -> (Effect, MetadataChange) {
     (Effect::Settings(Arc::new(settings)), MetadataChange::SettingsChanged)
 }
 

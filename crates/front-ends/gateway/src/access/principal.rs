@@ -1,7 +1,10 @@
 //! Identity of a client, and the lifetime of its login.
 
-use highwater_access::{ADMIN, ScramCredential, ScramExchange, TokenUser};
+use std::sync::Arc;
+
+use highwater_access::{ADMIN, Affiliation, ScramCredential, ScramExchange, TokenUser};
 use highwater_broker::{AccessRecords, Broker};
+use highwater_tls::Subject;
 use highwater_types::TimestampMs;
 
 use super::proven_password::ProvenPassword;
@@ -23,7 +26,9 @@ pub enum Principal {
     /// A user who has logged in with a password.
     PasswordUser(PasswordLogin),
     /// A user who has logged in with a token of the identity provider.
-    TokenUser(TokenUser),
+    TokenUser(TokenUser, Affiliation),
+    /// A user whose login another node has checked.
+    Forwarded(String, Affiliation),
 }
 
 /// A login by certificate. It ends when the certificate is revoked.
@@ -31,8 +36,8 @@ pub enum Principal {
 pub struct CertificateLogin {
     /// Name of the user.
     pub user: String,
-    /// Issue time of the certificate. `None` if another node has checked the login.
-    pub issued_at: Option<TimestampMs>,
+    pub(super) subject: Arc<Subject>,
+    pub(super) issued_at: TimestampMs,
 }
 
 /// A login with a password. It ends when the user is deleted or the password changes.
@@ -58,9 +63,21 @@ impl Principal {
         match self {
             Self::CertifiedUser(CertificateLogin { user, .. })
             | Self::PasswordUser(PasswordLogin { user, .. })
-            | Self::TokenUser(TokenUser { user, .. }) => Some(user),
+            | Self::TokenUser(TokenUser { user, .. }, _)
+            | Self::Forwarded(user, _) => Some(user),
             Self::LocalAdministrator => Some(ADMIN),
             Self::Nobody | Self::Anonymous { .. } => None,
+        }
+    }
+
+    /// Returns the client's subject or groups.
+    pub(crate) fn affiliation(&self) -> Affiliation {
+        match self {
+            Self::CertifiedUser(login) => {
+                Affiliation { subject: Some(login.subject.name.clone()), groups: Vec::new() }
+            }
+            Self::TokenUser(_, affiliation) | Self::Forwarded(_, affiliation) => affiliation.clone(),
+            _ => Affiliation::default(),
         }
     }
 
@@ -83,7 +100,7 @@ impl Principal {
     /// Returns the time at which the login expires, if it is known in advance.
     pub(crate) fn valid_until(&self) -> Option<TimestampMs> {
         match self {
-            Self::TokenUser(token) => Some(token.valid_until),
+            Self::TokenUser(token, _) => Some(token.valid_until),
             _ => None,
         }
     }
@@ -97,14 +114,21 @@ impl Principal {
     pub(super) fn is_valid(&self, records: &AccessRecords, now: impl FnOnce() -> TimestampMs) -> bool {
         match self {
             Self::Nobody => false,
-            Self::Anonymous { .. } | Self::LocalAdministrator => true,
-            Self::CertifiedUser(CertificateLogin { user, issued_at }) => {
-                let revoked = records.revocations.get(user);
-                issued_at.zip(revoked).is_none_or(|(issued_at, revoked_before)| issued_at >= *revoked_before)
+            Self::Anonymous { .. } | Self::LocalAdministrator | Self::Forwarded(..) => true,
+            Self::CertifiedUser(login) => {
+                let mut revocations = login.names().filter_map(|name| records.revocations.get(name));
+                revocations.all(|revoked_before| login.issued_at >= *revoked_before)
             }
             Self::PasswordUser(login) => login.is_of_user(records) || login.is_of_account(records),
-            Self::TokenUser(token) => now() < token.valid_until,
+            Self::TokenUser(token, _) => now() < token.valid_until,
         }
+    }
+}
+
+impl CertificateLogin {
+    /// Returns the names under which it can be revoked. The user alone would not do, because a new mapping changes it.
+    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+        [&self.user, &self.subject.name].into_iter().chain(&self.subject.common_names)
     }
 }
 

@@ -8,16 +8,21 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use highwater_access::{
-    ADMIN, ANONYMOUS, AccessRule, Operation, Permission, Requester, Resource, ResourceKind,
+    ADMIN, ANONYMOUS, AccessRule, Affiliation, Aliases, Operation, Permission, Requester, Resource,
+    ResourceKind,
 };
 use highwater_broker::{AccessRecords, Broker, BrokerError};
-use highwater_types::ErrorCode;
+use highwater_types::dynamic_settings::SUPER_USERS;
+use highwater_types::{ErrorCode, TimestampMs};
 use parking_lot::{Mutex, RwLock};
 
 pub use self::host_permissions::HostPermissions;
 use self::host_permissions::Verdicts;
 use super::principal::Principal;
 use super::{AUDIT, admits_account};
+
+/// Half of what the headers of a call may have. Of more groups, another node gets only those that matter now.
+const FORWARDED_GROUPS_BYTES_MAX: usize = 8 << 10;
 
 /// The rights of one client. Clones are cheap.
 #[derive(Clone)]
@@ -31,6 +36,8 @@ struct Limited {
     principal: Principal,
     /// The last login with which the client has renewed the first one.
     renewed: RwLock<Option<Principal>>,
+    /// Those of the last login, because a new token can have other groups.
+    aliases: RwLock<Aliases>,
     host: Option<IpAddr>,
     /// Whether another node forwarded the request. That node has already logged it.
     is_forwarded: bool,
@@ -57,6 +64,7 @@ impl Rights {
             (principal.is_account(&broker), RwLock::default(), Mutex::default());
         Self(Some(Arc::new(Limited {
             broker,
+            aliases: RwLock::new(aliases_of(&principal)),
             principal,
             renewed,
             host,
@@ -94,6 +102,7 @@ impl Rights {
                 broker: Arc::clone(&limited.broker),
                 principal: limited.principal.clone(),
                 renewed: RwLock::new(limited.renewed.read().clone()),
+                aliases: RwLock::new(limited.aliases.read().clone()),
                 verdicts: Mutex::default(),
                 ..*limited
             };
@@ -108,7 +117,28 @@ impl Rights {
     }
 
     fn requester(&self) -> Option<Requester<'_>> {
-        Some(Requester { name: self.user()?, is_account: self.is_account() })
+        self.0.as_ref()?.requester()
+    }
+
+    /// Returns the subject or the groups of the client's last login, for another node.
+    pub(crate) fn affiliation(&self) -> Affiliation {
+        let Some(limited) = &self.0 else { return Affiliation::default() };
+        let mut affiliation = limited.renewed.read().as_ref().unwrap_or(&limited.principal).affiliation();
+        if affiliation.groups.iter().map(|group| group.len() + 1).sum::<usize>() > FORWARDED_GROUPS_BYTES_MAX {
+            let (records, settings) = (limited.records(), limited.broker.cluster().settings());
+            affiliation.groups.retain(|group| {
+                records.rules.names_group(group) || settings.of_cluster(SUPER_USERS).contains(group.as_str())
+            });
+        }
+        affiliation
+    }
+
+    /// Returns the issue time of the client's certificate, if revoking those of `name` concerns it.
+    pub fn own_certificate(&self, name: &str) -> Option<TimestampMs> {
+        match &self.0.as_ref()?.principal {
+            Principal::CertifiedUser(login) if login.names().any(|own| own == name) => Some(login.issued_at),
+            _ => None,
+        }
     }
 
     /// Returns the user's name, or `None` if the client is a node or has not logged in.
@@ -145,7 +175,7 @@ impl Rights {
         }
         let renewed = limited.renewed.read();
         let (code, message) = match renewed.as_ref().unwrap_or(&limited.principal) {
-            Principal::TokenUser(_) => {
+            Principal::TokenUser(..) => {
                 (ErrorCode::Unavailable, "the login token has expired: log in again with a new one")
             }
             Principal::PasswordUser(_) => {
@@ -154,7 +184,10 @@ impl Rights {
             Principal::CertifiedUser(_) => {
                 (ErrorCode::Unauthenticated, "the certificate was revoked: log in with a new one")
             }
-            Principal::Nobody | Principal::Anonymous { .. } | Principal::LocalAdministrator => (
+            Principal::Nobody
+            | Principal::Anonymous { .. }
+            | Principal::LocalAdministrator
+            | Principal::Forwarded(..) => (
                 ErrorCode::Unauthenticated,
                 "this cluster serves only clients that log in, with a certificate, a password or a token",
             ),
@@ -173,6 +206,7 @@ impl Rights {
             let message = "a connection cannot change its user";
             return Err(BrokerError::new(ErrorCode::Unauthenticated, message));
         }
+        *limited.aliases.write() = aliases_of(&login);
         *limited.renewed.write() = Some(login);
         Ok(())
     }
@@ -190,7 +224,8 @@ impl Rights {
         let records = limited.records();
         match self.requester() {
             Some(user) => {
-                records.rules.allows(user, limited.host, operation, resource) && limited.is_valid(&records)
+                (records.rules.allows(user, limited.host, operation, resource) || limited.is_administrator())
+                    && limited.is_valid(&records)
             }
             None => {
                 limited.is_anonymous()
@@ -211,7 +246,10 @@ impl Rights {
     pub(crate) fn allows_any(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let Some(limited) = &self.0 else { return true };
         match self.requester() {
-            Some(user) => limited.records().rules.allows_any(user, limited.host, operation, resource),
+            Some(user) => {
+                limited.records().rules.allows_any(user, limited.host, operation, resource)
+                    || limited.is_administrator()
+            }
             None => limited.is_anonymous(),
         }
     }
@@ -221,7 +259,10 @@ impl Rights {
         let Some(limited) = &self.0 else { return true };
         let (records, host, topics) = (limited.records(), limited.host, Resource::topic(""));
         match self.requester() {
-            Some(user) => limited.is_valid(&records) && records.rules.allows_all(user, host, operation, topics),
+            Some(user) => {
+                limited.is_valid(&records)
+                    && (records.rules.allows_all(user, host, operation, topics) || limited.is_administrator())
+            }
             None => {
                 limited.is_anonymous()
                     && records.rules.allows_anonymous_all(self.claimed_user(), host, operation, topics)
@@ -286,11 +327,26 @@ impl Rights {
 
     /// Returns whether the client has full access.
     pub(crate) fn is_admin(&self) -> bool {
-        self.user() == Some(ADMIN) || self.is_unrestricted()
+        self.0.as_ref().is_some_and(|limited| limited.is_administrator()) || self.is_unrestricted()
     }
 }
 
+fn aliases_of(login: &Principal) -> Aliases {
+    Aliases::new(login.user().unwrap_or_default(), &login.affiliation())
+}
+
 impl Limited {
+    fn requester(&self) -> Option<Requester<'_>> {
+        let (name, aliases) = (self.principal.user()?, self.aliases.read().clone());
+        Some(Requester { name, is_account: self.is_account, aliases })
+    }
+
+    fn is_administrator(&self) -> bool {
+        let is_listed =
+            |user: &Requester<'_>| user.is_among(self.broker.cluster().settings().of_cluster(SUPER_USERS));
+        self.requester().is_some_and(|user| user.name == ADMIN || is_listed(&user))
+    }
+
     fn records(&self) -> Arc<AccessRecords> {
         self.broker.cluster().access()
     }

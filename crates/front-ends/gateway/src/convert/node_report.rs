@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_broker::{NodeFault, NodeLocation, NodeReport, ReplicaRole, ReplicaState, StopPhase, TlsReport};
+use highwater_broker::{
+    NodeFault, NodeLocation, NodeReport, ReplicaRole, ReplicaState, SharedUser, StopPhase, TlsReport,
+};
 use highwater_proto::internal::v1 as internal;
 use highwater_proto::v1;
 use highwater_types::{Incarnation, NodeId, Offset, PartitionId, PartitionIndex, TopicId};
@@ -97,6 +99,12 @@ pub fn report(report: &NodeReport) -> v1::NodeReport {
         read_only_reason: report.read_only.clone().unwrap_or_default(),
         certificate_valid_for_ms: report.tls.map(|tls| millis(tls.certificate_valid_for)),
         plain_connections: report.tls.map_or(0, |tls| tls.plain_connections),
+        shared_users: report
+            .shared_users
+            .iter()
+            .cloned()
+            .map(|SharedUser { user, subjects }| v1::SharedUser { user, subjects })
+            .collect(),
         faults: report
             .faults
             .iter()
@@ -195,6 +203,11 @@ pub fn node_report(message: internal::ReportNodeResponse) -> NodeReport {
         set_aside_bytes: told.set_aside_bytes,
         replicas: told.replicas,
         read_only: Some(told.read_only_reason).filter(|reason| !reason.is_empty()),
+        shared_users: told
+            .shared_users
+            .into_iter()
+            .map(|v1::SharedUser { user, subjects }| SharedUser { user, subjects })
+            .collect(),
         faults: told
             .faults
             .into_iter()

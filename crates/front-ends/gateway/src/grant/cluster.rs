@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use highwater_access::{AccessRule, Mechanism, Quota, QuotaEntity, ScramCredential};
+use highwater_access::{
+    AccessRule, Mechanism, Quota, QuotaEntity, ScramCredential, SubjectMapping, check_administrators,
+};
 use highwater_broker::{
     AccessRecords, BrokerError, ClusterStatus, LogDirectory, MetadataQuorum, MovingPartition, NodeDescription,
     NodeMode, PartitionRef, PlannedReassignment, PreferredElection, ReassignmentGoal, ReassignmentPlan,
     ReassignmentProgress, RemoveNode, SettingChanges, SettingsRecords, SettingsScope, StopProgress,
     TopicDescription, TopicRef,
 };
+use highwater_types::dynamic_settings::{IDENTITY_SETTINGS, SUBJECT_MAPPING, SUPER_USERS};
 use highwater_types::topic_config::ConfigEntry;
 use highwater_types::{ErrorCode, Incarnation, NodeId, PartitionIndex, TimestampMs, TopicName};
 use tokio::task::spawn_blocking;
@@ -17,6 +20,9 @@ use tokio::task::spawn_blocking;
 use crate::access::RANDOM_BYTES;
 use crate::delegate::delegate;
 use crate::{Grant, to};
+
+/// Enough for a hundred subjects. Each denied request reads the list of administrators.
+const IDENTITY_SETTING_BYTES_MAX: usize = 16 << 10;
 
 impl<'a> Grant<'a, to::DescribeCluster> {
     delegate! { admin: Admin =>
@@ -132,6 +138,38 @@ impl Grant<'_, to::DescribeClusterSettings> {
 impl<'a> Grant<'a, to::AlterClusterSettings> {
     delegate! { cluster: Cluster =>
         fn settings() -> Arc<SettingsRecords>;
-        async fn alter_settings(of: SettingsScope, changes: SettingChanges, validate_only: bool) -> Result<u64, BrokerError>;
+    }
+
+    /// Changes settings of a node or of the cluster. Those that say who a client is need the right to change rules too.
+    pub fn alter_settings(
+        &self,
+        scope: SettingsScope,
+        changes: SettingChanges,
+        validate_only: bool,
+    ) -> BoxFuture<'a, Result<u64, BrokerError>> {
+        let (rights, cluster) = (self.session.rights().clone(), self.broker().cluster());
+        Box::pin(async move {
+            if changes.set.keys().chain(&changes.reset).any(|name| IDENTITY_SETTINGS.contains(&name.as_str())) {
+                rights.require(to::AlterCluster, "AlterIdentitySettings")?;
+            }
+            for (name, value) in &changes.set {
+                check_identity_setting(name, value).map_err(|reason| {
+                    BrokerError::new(ErrorCode::InvalidConfig, format!("{name}: {reason}"))
+                })?;
+            }
+            cluster.alter_settings(scope, changes, validate_only).await
+        })
+    }
+}
+
+/// The metadata does not check these, because two builds may disagree about a pattern.
+fn check_identity_setting(name: &str, value: &str) -> Result<(), String> {
+    match name {
+        _ if IDENTITY_SETTINGS.contains(&name) && value.len() > IDENTITY_SETTING_BYTES_MAX => {
+            Err(format!("it has more than {IDENTITY_SETTING_BYTES_MAX} bytes"))
+        }
+        SUBJECT_MAPPING => value.parse::<SubjectMapping>().map(drop),
+        SUPER_USERS => check_administrators(value),
+        _ => Ok(()),
     }
 }

@@ -3,10 +3,10 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use highwater_access::AddressRange;
 use highwater_cli::args::{config, parse_bytes};
 use highwater_client::v1::{AccessOperation, CreateQueueRequest, ResourceKind};
 use highwater_types::limits::{ACCESS_NAME_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX, ROUTING_NAME_BYTES_MAX};
@@ -242,7 +242,9 @@ fn rules(field: Field<'_>, deny: bool) -> Vec<Rule> {
             check_access_name(resource, name.strip_suffix('*').filter(|rest| !rest.is_empty()).unwrap_or(name))
         }),
     };
-    let host = host.and_then(|field| field.parse("an IP address", |text| text.parse::<IpAddr>().ok()));
+    let host = host.and_then(|field| {
+        field.parse("an IP address, or a range such as 10.1.0.0/16", |text| text.parse::<AddressRange>().ok())
+    });
     let (name, is_literal) = (name.unwrap_or_default(), literal.and_then(Field::switch) == Some(true));
     let operations = to.elements();
     if operations.is_empty() {

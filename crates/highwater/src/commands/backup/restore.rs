@@ -6,6 +6,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{bytes, counted, escaped, print_json, print_text, say};
 use highwater_client::{Client, v1};
+use highwater_types::wording::STILL_LISTING;
 use serde_json::json;
 
 use super::{PointArgs, exactly, named, point_json, warn_of_stale};
@@ -22,6 +23,9 @@ use crate::wait::{PollResult, Wait, WaitArgs};
 pub(crate) struct ClusterArgs {
     #[command(flatten)]
     choice: PointArgs,
+    /// Restore the point even if the bucket lacks some of its objects. Readers then stop at the missing records
+    #[arg(long)]
+    allow_incomplete: bool,
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
@@ -42,6 +46,9 @@ pub(crate) struct TopicArgs {
     new_name: Option<String>,
     #[command(flatten)]
     choice: PointArgs,
+    /// Restore the point even if the bucket lacks some of its objects. Readers then stop at the missing records
+    #[arg(long)]
+    allow_incomplete: bool,
     /// Replace a saved config, such as retention.ms=-1 for records that have expired since; may be repeated
     #[arg(long = "config", value_name = "NAME=VALUE", value_parser = config::parse)]
     configs: Vec<(String, String)>,
@@ -53,8 +60,11 @@ pub(super) async fn cluster(args: ClusterArgs, client: &Client, format: OutputFo
     let call = async |request: v1::RestoreClusterRequest| {
         Ok::<_, CliError>(client.admin().restore_cluster(&request).await?.restore.unwrap_or_default())
     };
-    let plan =
-        call(v1::RestoreClusterRequest { choice: Some(args.choice.choice()), validate_only: true }).await?;
+    let allowed = |choice| Some(v1::RestorePointChoice { allow_incomplete: args.allow_incomplete, ..choice });
+    let check = v1::RestoreClusterRequest { choice: allowed(args.choice.choice()), validate_only: true };
+    let hint = "nothing has been restored".to_owned();
+    let wait = Wait::new(&args.wait, "the restore point is not checked".to_owned(), hint);
+    let plan = wait.until(async || polled(call(check.clone()).await, |_| 0)).await?;
     warn_of_gaps(&plan);
     let point = plan.point.unwrap_or_default();
     let what = format!(
@@ -78,19 +88,20 @@ pub(super) async fn cluster(args: ClusterArgs, client: &Client, format: OutputFo
             args.yes,
         )?;
     }
-    let request = v1::RestoreClusterRequest { choice: Some(exactly(&point)), validate_only: false };
+    let request = v1::RestoreClusterRequest { choice: allowed(exactly(&point)), validate_only: false };
     let restore = finish(&args.wait, async || call(request.clone()).await).await?;
     print(&what, restore, format)
 }
 
 pub(crate) async fn topic(args: TopicArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let new_name = args.new_name.unwrap_or_else(|| args.name.clone());
-    let choice = Some(args.choice.choice());
+    let allowed = |choice| v1::RestorePointChoice { allow_incomplete: args.allow_incomplete, ..choice };
+    let choice = Some(allowed(args.choice.choice()));
     let configs = args.configs.into_iter().collect();
     let mut request = v1::RestoreTopicRequest { topic: args.name, choice, new_name, configs };
     let call = async || {
         let restore = client.admin().restore_topic(&request).await?.restore.unwrap_or_default();
-        request.choice = restore.point.as_ref().map(exactly);
+        request.choice = restore.point.as_ref().map(exactly).map(allowed);
         Ok(restore)
     };
     let restore = finish(&args.wait, call).await?;
@@ -122,16 +133,26 @@ async fn finish(
     mut call: impl AsyncFnMut() -> Result<v1::Restore, CliError>,
 ) -> Result<v1::Restore, CliError> {
     let hint = "the cluster goes on with it; `highwater cluster status` shows what it waits for".to_owned();
-    let poll = async || {
-        let restore = call().await?;
-        Ok(match restore.pending_partitions {
-            pending @ 1.. if args.is_wanted() => {
-                PollResult::Pending(format!("starting {}", counted(pending, "partition")))
-            }
-            _ => PollResult::Done(restore),
-        })
-    };
+    let poll =
+        async || polled(call().await, |restore| if args.is_wanted() { restore.pending_partitions } else { 0 });
     Wait::new(args, "the restore is not complete".to_owned(), hint).until(poll).await
+}
+
+/// Listing a large bucket takes longer than a wait tolerates an outage, so it counts as progress.
+fn polled(
+    answer: Result<v1::Restore, CliError>,
+    pending_partitions: impl Fn(&v1::Restore) -> u64,
+) -> Result<PollResult<v1::Restore>, CliError> {
+    match answer {
+        Err(error) if error.to_string().contains(STILL_LISTING) => {
+            Ok(PollResult::Pending(STILL_LISTING.to_owned()))
+        }
+        Err(error) => Err(error),
+        Ok(restore) => Ok(match pending_partitions(&restore) {
+            0 => PollResult::Done(restore),
+            pending => PollResult::Pending(format!("starting {}", counted(pending, "partition"))),
+        }),
+    }
 }
 
 fn print(what: &str, restore: v1::Restore, format: OutputFormat) -> Result<(), CliError> {

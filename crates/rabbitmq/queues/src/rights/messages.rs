@@ -161,11 +161,11 @@ impl QueueSession {
 pub(crate) fn remove_forbidden(broker: &Broker, sender: Option<&[u8]>, queues: &mut Vec<QueueOnTopic>) -> bool {
     let Some(user) = sender.and_then(|name| str::from_utf8(name).ok()) else { return false };
     let (records, before) = (broker.cluster().access(), queues.len());
-    let requester = Requester { name: user, is_account: !records.users.contains_key(user) };
+    let requester = Requester { is_account: !records.users.contains_key(user), ..user.into() };
     queues.retain(|target| {
         let topic = Resource::topic(target.topic_name.as_str());
-        let is_allowed = !denied_names(target).any(|name| records.rules.denies(user, None, Operation::Write, Resource::topic(name)))
-            && (target.queue.owns_topic || records.rules.allows(requester, None, Operation::Write, topic));
+        let is_allowed = !denied_names(target).any(|name| records.rules.denies(requester.clone(), None, Operation::Write, Resource::topic(name)))
+            && (target.queue.owns_topic || records.rules.allows(requester.clone(), None, Operation::Write, topic));
         if !is_allowed {
             tracing::info!(target: AUDIT, user, to = %format_args!("write {topic}"), "access denied for a dead letter or a delayed message");
         }

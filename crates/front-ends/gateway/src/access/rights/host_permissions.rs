@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_access::{Account, HostRight, Operation, Permission, Resource, Role, TopicPermissions};
+use highwater_access::{
+    Account, HostRight, Operation, Permission, Requester, Resource, Role, TopicPermissions,
+};
 use highwater_broker::AccessRecords;
 use highwater_routing::HostName;
 
@@ -17,7 +19,7 @@ const CACHED_NAME_BYTES_MAX: usize = 255;
 /// The permissions that a client has now. Use them for one request only, because they can change.
 pub struct HostPermissions<'a> {
     limited: &'a Limited,
-    user: &'a str,
+    user: Requester<'a>,
     host: &'a HostName,
     records: Arc<AccessRecords>,
     account: Arc<Account>,
@@ -35,17 +37,18 @@ pub(super) struct Verdicts {
 impl Rights {
     /// Returns `None` if the client has no permissions in the host, or no valid login.
     pub fn permissions_in<'a>(&'a self, host: &'a HostName) -> Option<HostPermissions<'a>> {
-        let (limited, user) = (self.0.as_deref()?, self.user()?);
+        let (limited, user) = (self.0.as_deref()?, self.requester()?);
         let records = limited.records();
-        let account = Arc::clone(records.accounts.get(user).filter(|_| limited.is_valid(&records))?);
+        let account = Arc::clone(records.accounts.get(user.name).filter(|_| limited.is_valid(&records))?);
         let found = HostPermissions { limited, user, host, records, account };
         (found.has_all() || found.account.permissions.contains_key(host)).then_some(found)
     }
 
     /// Returns whether a rule denies the client an operation on a topic. No permission or tag overrides that.
     pub fn is_denied(&self, operation: Operation, topic: &str) -> bool {
-        let Some((limited, user)) = self.0.as_ref().zip(self.user()) else { return false };
+        let Some((limited, user)) = self.0.as_ref().zip(self.requester()) else { return false };
         limited.records().rules.denies(user, limited.host, operation, Resource::topic(topic))
+            && !limited.is_administrator()
     }
 
     /// Like [`Rights::is_denied`], for any topic that a queue of this host could have.
@@ -55,6 +58,7 @@ impl Rights {
         let records = limited.records();
         let mut rules = records.rules.below(user, limited.host, &prefix);
         rules.any(|rule| rule.permission == Permission::Deny && rule.names(operation))
+            && !limited.is_administrator()
     }
 }
 
@@ -95,14 +99,14 @@ impl HostPermissions<'_> {
 
     /// Like [`Rights::is_denied`], without another look at the metadata.
     pub fn is_denied(&self, operation: Operation, topic: &str) -> bool {
-        self.records.rules.denies(self.user, self.limited.host, operation, Resource::topic(topic))
+        self.records.rules.denies(self.user.clone(), self.limited.host, operation, Resource::topic(topic))
     }
 
     /// Returns whether a rule denies the client anything on any topic.
     pub fn has_denials(&self) -> bool {
         self.records
             .rules
-            .below(self.user.into(), self.limited.host, "")
+            .below(self.user.clone(), self.limited.host, "")
             .any(|rule| rule.permission == Permission::Deny)
     }
 

@@ -70,9 +70,11 @@ impl Rights {
         }
         self.require_role(Role::Administrator)?;
         // The client could otherwise create an account to which its deny rules do not apply.
-        let is_restricted = self.0.as_ref().zip(self.user()).is_some_and(|(limited, user)| {
-            limited.records().rules.naming(user).any(|rule| rule.permission == Permission::Deny)
-        });
+        let is_restricted = self
+            .0
+            .as_ref()
+            .zip(self.requester())
+            .is_some_and(|(limited, user)| limited.records().rules.has_denial_for(user));
         match is_restricted {
             true => {
                 Err(self
@@ -99,8 +101,10 @@ impl Rights {
         }
         let Some((limited, user)) = self.0.as_ref().zip(self.requester()) else { return false };
         let (records, prefix) = (limited.records(), host.topic_prefix());
-        let has_rule =
-            records.rules.below(user, limited.host, &prefix).any(|rule| rule.permission == Permission::Allow);
+        let has_rule = records
+            .rules
+            .below(user.clone(), limited.host, &prefix)
+            .any(|rule| rule.permission == Permission::Allow);
         !user.is_account && limited.is_valid(&records) && (host.is_default() || has_rule)
     }
 
