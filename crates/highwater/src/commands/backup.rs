@@ -1,5 +1,6 @@
 //! `highwater backup`: takes and lists restore points, and names one for the other commands.
 
+pub(super) mod copy;
 pub(super) mod restore;
 mod verify;
 
@@ -29,6 +30,8 @@ pub(crate) enum BackupCommand {
     Verify(verify::VerifyArgs),
     /// Fill this empty cluster from a restore point of a lost one
     Restore(restore::ClusterArgs),
+    /// Copy the newest restore point to the bucket of a second site. Needs no running cluster
+    Copy(Box<copy::CopyArgs>),
     /// Keep this cluster's history in the bucket, and delete what copies of its disks have stored there
     TakeOver {
         /// Do not ask for confirmation
@@ -80,6 +83,7 @@ pub(crate) async fn run(command: BackupCommand, client: &Client, format: OutputF
         BackupCommand::List { from } => list(from.unwrap_or_default(), client, format).await,
         BackupCommand::Verify(args) => verify::run(args, client, format).await,
         BackupCommand::Restore(args) => restore::cluster(args, client, format).await,
+        BackupCommand::Copy(args) => copy::run(*args, format).await,
         BackupCommand::TakeOver { yes } => {
             confirm(
                 "This deletes the restore points and cold records of all other copies of this cluster.",

@@ -226,6 +226,10 @@ pub enum CliError {
     RegistriesDiffer { differences: Vec<String> },
     #[error("the other registry gave {name} the id {given} instead of {id}; it cannot decode these records")]
     SchemaRenumbered { name: String, id: SchemaId, given: String },
+    #[error("{reason}")]
+    NotCopied { reason: String },
+    #[error("{what}:{}", lines(.problems))]
+    KafkaNotMoved { what: &'static str, problems: Vec<String> },
     #[error("no message was moved: {reason}")]
     MoveNotBegun { reason: String },
     #[error("the move is not complete; the remaining messages are still in RabbitMQ:{}", lines(.problems))]
