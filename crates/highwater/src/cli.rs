@@ -123,6 +123,9 @@ pub(crate) enum Command {
     /// Move in from RabbitMQ, and manage virtual hosts with their users, permissions and policies
     #[command(subcommand)]
     Rabbitmq(commands::rabbitmq::RabbitmqCommand),
+    /// Move topics from Apache Kafka, with their offsets, settings, groups and rules
+    #[command(subcommand)]
+    Kafka(commands::kafka::KafkaCommand),
     /// Register, check and delete the schemas of records, and copy them from or to another registry
     #[command(subcommand)]
     Schema(commands::schema::SchemaCommand),

@@ -10,6 +10,7 @@ pub(crate) mod dev;
 pub(crate) mod group;
 pub(crate) mod health;
 pub(crate) mod inspect;
+pub(crate) mod kafka;
 pub(crate) mod node;
 pub(crate) mod partition;
 pub(crate) mod queue;
@@ -96,6 +97,9 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
         Command::Rabbitmq(command) => {
             block_on(async { rabbitmq::run(command, &connect(&global)?, global.output).await })
         }
+        Command::Kafka(command) => {
+            block_on(async { kafka::run(command, &connect(&global)?, global.output).await })
+        }
         Command::Schema(command) => {
             block_on(async { schema::run(command, &connect(&global)?, global.output).await })
         }
@@ -145,6 +149,7 @@ fn check_json_support(command: &Command) -> Result<(), CliError> {
         | Command::Backup(_)
         | Command::Queue(_)
         | Command::Rabbitmq(_)
+        | Command::Kafka(_)
         | Command::Schema(_)
         | Command::User(_)
         | Command::Acl(_)

@@ -10,6 +10,7 @@ mod confirm;
 mod delete_by_name;
 #[cfg(test)]
 mod released;
+mod secret_option;
 mod settings;
 mod views;
 mod wait;

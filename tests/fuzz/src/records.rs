@@ -12,9 +12,10 @@ use highwater_types::{
 /// Maximum number of decompressed bytes. Small, so that many inputs reach the limit and runs are short.
 const DECOMPRESSED_BYTES_MAX: usize = 64 << 10;
 
-/// Parses headers, single batches, and sequences of batches.
+/// Parses headers, single batches, and sequences of batches, also as `kafka move` gets them.
 pub fn batch_parse(data: &[u8]) {
     let bytes = Bytes::copy_from_slice(data);
+    highwater_kafka_mover::converts(data);
     let header = BatchHeader::parse(data);
     if let Ok(header) = header {
         assert_eq!(BatchHeader::peek_size(data), Ok(header.size_in_bytes));

@@ -1,17 +1,17 @@
 //! Calls another registry through Confluent's HTTP API. No error contains the login.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_https::{ApiLogin, JsonApi, Method, Proxies, StatusCode, path_segment};
-use highwater_types::text_file::bytes_as_utf8;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::REGISTRY;
+use crate::secret_option::read_secret;
 
 /// Listing a large registry takes some seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -144,11 +144,4 @@ fn message(status: StatusCode, answer: &[u8]) -> Option<String> {
         return None;
     }
     Some(serde_json::from_slice::<ErrorBody>(answer).ok()?.message.chars().take(MESSAGE_CHARS_MAX).collect())
-}
-
-/// The error names the option, because somebody may have typed the secret in place of the path.
-fn read_secret(file: &Path, option: &str) -> Result<String, CliError> {
-    let contents =
-        std::fs::read(file).map_err(|cause| CliError::Unreadable { name: option.to_owned(), cause })?;
-    Ok(String::from_utf8_lossy(&bytes_as_utf8(&contents)).trim_end_matches(['\r', '\n']).to_owned())
 }

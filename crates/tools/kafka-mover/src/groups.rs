@@ -1,0 +1,144 @@
+//! Reads the offsets of Kafka's groups in the topics that move, and commits them in Highwater.
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use highwater_client::{Admin, OffsetCommit, TopicPartition};
+use highwater_kafka_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use highwater_kafka_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
+use highwater_kafka_wire::{Api, ErrorCode};
+use highwater_types::{Offset, PartitionIndex};
+
+use crate::MoveError;
+use crate::error::check;
+use crate::kafka::Kafka;
+use crate::survey::Survey;
+
+/// Each needs a connection.
+pub(crate) const CONCURRENT_GROUPS: usize = 16;
+/// The states of a group without members.
+const IDLE: [&str; 2] = ["Empty", "Dead"];
+
+#[derive(Default)]
+pub(crate) struct Groups {
+    /// Those with offsets in a topic that moves.
+    pub(crate) all: Vec<Group>,
+    pub(crate) warnings: Vec<String>,
+}
+
+pub(crate) struct Group {
+    pub(crate) name: String,
+    /// Without Kafka's epochs, with which consumers would stall or start again (M4).
+    offsets: Vec<OffsetCommit>,
+    has_members: bool,
+    /// Whether an open transaction has offsets of it.
+    is_unstable: bool,
+}
+
+impl Groups {
+    pub(crate) async fn read(kafka: &Kafka, survey: &Survey) -> Result<Self, MoveError> {
+        let (mut groups, mut listed) = (Self::default(), Vec::new());
+        for broker in kafka.brokers() {
+            let answer: ListGroupsResponse =
+                kafka.call(broker, Api::ListGroups, &ListGroupsRequest::default()).await?;
+            check(answer.error_code, || "list the groups".to_owned())?;
+            for group in answer.groups {
+                match group.protocol_type.as_str() {
+                    "share" => groups.warnings.push(format!(
+                        "the share group {} cannot move, and starts at the first record: let it finish in Kafka, and set \
+                         share.auto.offset.reset=latest for it in Highwater",
+                        group.group_id
+                    )),
+                    _ => listed.push((broker, group)),
+                }
+            }
+        }
+        let reads = stream::iter(listed).map(|(broker, group)| Group::read(kafka, broker, group, survey));
+        groups.all = reads.buffered(CONCURRENT_GROUPS).try_collect().await?;
+        groups.all.retain(|group| !group.offsets.is_empty() || group.is_unstable);
+        Ok(groups)
+    }
+
+    /// Says why the offsets could still change (M1).
+    pub(crate) fn activity(&self) -> impl Iterator<Item = String> {
+        self.all.iter().filter_map(|Group { name, has_members, is_unstable, .. }| {
+            match (has_members, is_unstable) {
+                (true, _) => Some(format!(
+                    "the group {name} has members: stop them, and wait until their sessions have ended"
+                )),
+                (_, true) => {
+                    Some(format!("an open transaction has offsets of the group {name}: wait for its timeout"))
+                }
+                _ => None,
+            }
+        })
+    }
+}
+
+impl Group {
+    async fn read(
+        kafka: &Kafka,
+        coordinator: i32,
+        listed: ListedGroup,
+        survey: &Survey,
+    ) -> Result<Self, MoveError> {
+        let (name, has_members) = (listed.group_id, !IDLE.contains(&listed.group_state.as_str()));
+        let request = OffsetFetchRequest {
+            group_id: name.clone(),
+            topics: None,
+            require_stable: true,
+            ..Default::default()
+        };
+        let answer: OffsetFetchResponse = kafka.call(coordinator, Api::OffsetFetch, &request).await?;
+        let what = || format!("list the offsets of the group {name}");
+        check(answer.error_code, what)?;
+        let (mut offsets, mut is_unstable) = (Vec::new(), false);
+        for topic in answer.topics {
+            let Some(moving) = survey.topics.get(&topic.name) else { continue };
+            for committed in topic.partitions {
+                if committed.error_code == ErrorCode::UnstableOffsetCommit.code() {
+                    is_unstable = true;
+                    continue;
+                }
+                check(committed.error_code, what)?;
+                let index = committed.partition_index.cast_unsigned();
+                let Some(partition) =
+                    moving.partitions.get(index as usize).filter(|_| committed.committed_offset >= 0)
+                else {
+                    continue;
+                };
+                // Beyond the end, it would skip the next records.
+                let offset = Offset(committed.committed_offset).min(partition.end);
+                let commit =
+                    OffsetCommit::new(TopicPartition::new(topic.name.as_str(), PartitionIndex(index)), offset);
+                offsets.push(OffsetCommit { metadata: committed.metadata.unwrap_or_default(), ..commit });
+            }
+        }
+        Ok(Self { name, offsets, has_members, is_unstable })
+    }
+
+    /// Returns the offsets in the `moved` topics that Highwater has not reached. A group that runs there never goes back.
+    pub(crate) async fn missing(
+        &self,
+        admin: &Admin,
+        moved: impl Fn(&str) -> bool,
+    ) -> Result<Vec<OffsetCommit>, MoveError> {
+        let mut offsets = self.offsets.clone();
+        offsets.retain(|commit| moved(&commit.partition.topic));
+        if !offsets.is_empty() {
+            let partitions: Vec<_> = offsets.iter().map(|commit| commit.partition.clone()).collect();
+            let present = admin.fetch_offsets(&self.name, &partitions).await?.into_iter();
+            let present: std::collections::HashMap<_, _> =
+                present.filter_map(|it| Some((it.partition, it.offset?))).collect();
+            offsets
+                .retain(|commit| present.get(&commit.partition).is_none_or(|offset| *offset < commit.offset));
+        }
+        Ok(offsets)
+    }
+
+    pub(crate) async fn commit(&self, admin: &Admin) -> Result<(), MoveError> {
+        let missing = self.missing(admin, |_| true).await?;
+        if !missing.is_empty() {
+            admin.commit_offsets(&self.name, &missing).await?.into_iter().collect::<Result<(), _>>()?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,101 @@
+"""`kafka move`, with another Highwater in Kafka's place. `tests/kafka/tools move` has the real one."""
+
+import json
+
+import pytest
+from confluent_kafka import TopicPartition
+
+from backup.clients import consumer, producer, read, read_with_kafka, write
+
+
+def records(nodes, topic):
+    return [json.loads(line) for line in nodes.run(f"consume {topic} --from earliest --until-end --format json").splitlines()]
+
+
+def move(kafka, directory, options=""):
+    return f"kafka move --from {kafka.address('kafka')} --bucket {directory.url} {options}"
+
+
+def commit(kafka, topic, offset):
+    group = consumer(kafka, group_id="billing")
+    group.commit(offsets=[TopicPartition(topic, 0, offset)], asynchronous=False)
+    group.close()
+
+
+@pytest.mark.quick
+def test_records_keep_their_offsets_and_a_group_goes_on_where_it_was(directory, start):
+    kafka, nodes = start(""), start(directory.url)
+    kafka.run("cluster set retention.ms=2592000000")
+    for topic in ["payments", "trimmed", "empty"]:
+        kafka.create_topic(topic, 1)
+    kafka.run("acl add * write --topic payments")
+    kafka.run("acl add Group:interns write --topic payments --deny --host 10.0.0.0/8")
+    kafka.run("quota set shop --produce 1MiB")
+    write(kafka, "trimmed", range(10))
+    writer = producer(kafka, transactional_id="shop", compression_type="lz4")
+    writer.init_transactions()
+    for value in ["paid", "cancelled", "last"]:
+        writer.begin_transaction()
+        writer.produce("payments", value, key="k", headers={"h": None})
+        writer.flush()
+        if value != "last":
+            writer.commit_transaction() if value == "paid" else writer.abort_transaction()
+
+    planned = nodes.json(move(kafka, directory, "--dry-run"))
+    assert (len(planned["topics"]), planned["rules"], planned["quotas"], directory.objects("*.point")) == (3, 2, 1, [])
+    assert {topic["name"]: topic["offsets_left"] for topic in nodes.json(move(kafka, directory))["topics"]}["payments"] == 1
+    assert nodes.json(move(kafka, directory, "--verify"))["compared_records"] == 11
+    assert "open transaction" in nodes.attempt(move(kafka, directory, "--finish")).stderr
+    assert nodes.json("topic list") == []
+
+    writer.commit_transaction()
+    kafka.run("topic delete-records trimmed --partition 0 --before 4 --yes")
+    commit(kafka, "payments", 2)
+    for _ in range(2):
+        nodes.run(move(kafka, directory, "--finish"))
+    for topic in ["payments", "trimmed", "empty"]:
+        assert records(nodes, topic) == records(kafka, topic)
+    assert read_with_kafka(nodes, "payments") == ["paid", "last"]
+    assert nodes.committed_offsets("billing")[0][0] == 2 and "2592000000" in nodes.run("topic describe payments")
+    assert [nodes.json(f"{kind} list") for kind in ["acl", "quota"]] == [kafka.json(f"{kind} list") for kind in ["acl", "quota"]]
+    write(nodes, "payments", ["new"])
+    assert records(nodes, "payments")[-1]["offset"] == 6
+    nodes.run(move(kafka, directory, "--verify"))
+    write(kafka, "trimmed", ["late"])
+    for step, problem in [("--verify", "Kafka now ends at 11"), ("--finish", "records that Highwater lacks")]:
+        assert problem in nodes.attempt(move(kafka, directory, step)).stderr
+
+
+def test_a_topic_starts_over_if_it_was_created_again_or_a_tombstone_may_be_gone(directory, start):
+    kafka, nodes = start(""), start(directory.url)
+    kafka.create_topic("orders", 1)
+    kafka.run("topic create table --partitions 1 --config cleanup.policy=compact --config delete.retention.ms=0")
+    write(kafka, "orders", ["first life"])
+    kafka.run("produce table --format json", input='{"key":"gone","value":"x"}\n{"key":"kept","value":"y"}\n')
+    nodes.run(move(kafka, directory))
+    kafka.run("topic delete orders --yes")
+    kafka.create_topic("orders", 1)
+    write(kafka, "orders", ["second", "life"])
+    assert "orders-0: offset 0 differs" in nodes.attempt(move(kafka, directory, "--verify")).stderr
+    kafka.run("produce table --format json", input='{"key":"gone","value":null}\n{"key":"kept","value":"z"}\n')
+    kafka.run("topic compact table")
+    nodes.run(move(kafka, directory, "--finish"))
+    assert read(nodes, "orders") == ["second", "life"] and ("gone", "x") not in nodes.records("table")
+
+
+def test_what_cannot_move_is_named_before_anything_changes(directory, start, tmp_path):
+    kafka, nodes = start(""), start(directory.url)
+    for cluster, topic in [(kafka, "orders"), (kafka, "taken"), (nodes, "taken"), (nodes, "own")]:
+        cluster.create_topic(topic, 1)
+    kafka.run("acl add ada read --topic *")
+    kafka.run("acl add admin write --topic orders --deny")
+    for step in ["--dry-run", "--finish"]:
+        refused = nodes.attempt(move(kafka, directory, step))
+        assert refused.returncode == 1 and "already has a topic taken" in refused.stderr and "deny rule of User:admin" in refused.stderr
+    assert "would also open own" in nodes.attempt(move(kafka, directory, "--dry-run")).stderr
+    assert nodes.json("acl list") == []
+    (tmp_path / "elsewhere").mkdir()
+    elsewhere = f"kafka move --from {kafka.address('kafka')} --bucket {(tmp_path / 'elsewhere').as_uri()}"
+    assert "must be their storage.url" in nodes.attempt(elsewhere).stderr
+    nodes.run(move(kafka, directory, "--finish --topics orders --skip-rules"))
+    assert read(nodes, "orders") == [] and nodes.json("acl list") == []
