@@ -64,23 +64,29 @@ def run(stage: Stage) -> str:
 
 def start_kafka(stage: Stage) -> str:
     """Starts a broker of Apache Kafka with an empty topic. Returns its address."""
+    address = start_broker(stage, {})
+    create = ["--bootstrap-server", address, "--create", "--topic", TOPIC, "--partitions", PARTITIONS, "--replication-factor", 1]
+    stage.start_java("kafka-topics", "org.apache.kafka.tools.TopicCommand", *create).finish()
+    return address
+
+
+def start_broker(stage: Stage, more: dict[str, object], listeners: str = "", format_options: Sequence[str] = ()) -> str:
+    """Returns the address of its listener without TLS."""
     port, controller_port = free_ports(2)
     address = f"127.0.0.1:{port}"
     settings = stage.write_settings("kafka.properties", {
         "process.roles": "broker,controller",
         "node.id": 1,
         "controller.quorum.voters": f"1@127.0.0.1:{controller_port}",
-        "listeners": f"PLAINTEXT://{address},CONTROLLER://127.0.0.1:{controller_port}",
+        "listeners": f"PLAINTEXT://{address},CONTROLLER://127.0.0.1:{controller_port}{listeners}",
         "controller.listener.names": "CONTROLLER",
         "log.dirs": stage.folder / "kafka-data",
         "offsets.topic.replication.factor": 1,
         "transaction.state.log.replication.factor": 1,
         "transaction.state.log.min.isr": 1,
-    })
-    stage.start_java("kafka-format", "kafka.tools.StorageTool", "format", "-t", KAFKA_CLUSTER_ID, "-c", settings).finish()
+    } | more)
+    stage.start_java("kafka-format", "kafka.tools.StorageTool", "format", "-t", KAFKA_CLUSTER_ID, "-c", settings, *format_options).finish()
     stage.start_java("kafka", "kafka.Kafka", settings)
-    create = ["--bootstrap-server", address, "--create", "--topic", TOPIC, "--partitions", PARTITIONS, "--replication-factor", 1]
-    stage.start_java("kafka-topics", "org.apache.kafka.tools.TopicCommand", *create).finish()
     return address
 
 
@@ -99,6 +105,9 @@ def mirror_settings(kafka: str, highwater: str) -> dict[str, object]:
         "replication.policy.class": "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
         "sync.group.offsets.enabled": "true",
         "emit.heartbeats.enabled": "false",
+        "kafka.consumer.isolation.level": "read_committed",
+        "use.defaults.from": "source",
+        "sync.topic.acls.enabled": "false",
         "refresh.topics.interval.seconds": 5,
         "refresh.groups.interval.seconds": 5,
         "emit.checkpoints.interval.seconds": 2,

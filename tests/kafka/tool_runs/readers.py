@@ -10,7 +10,7 @@ import re
 import sys
 from pathlib import Path
 
-from harness import Failure, installed
+from harness import Failure, Program, installed
 
 from .stage import HERE, Stage
 
@@ -27,11 +27,7 @@ def run(stage: Stage) -> str:
     keys, topics = "".join(BATCHES), [fill(stage, codec) for codec in CODECS]
     survivors = [offset for offset, key in enumerate(keys) if keys.rindex(key) == offset]
     expected = [f"{topic} {start} {at} {keys[at]}" for topic in topics for start in range(len(keys)) for at in survivors if at >= start]
-    arguments = [stage.cluster.address("kafka"), len(keys), ",".join(topics)]
-    programs = [
-        stage.start(name, [*command, *arguments], output=stage.folder / f"{name}.txt") for name, command in commands().items()
-    ]
-    programs.append(stage.start_java("java", str(SOURCES / "Read.java"), *arguments, output=stage.folder / "java.txt"))
+    programs = start_all(stage, [stage.cluster.address("kafka"), len(keys), ",".join(topics)])
     for program in programs:
         program.finish()
         if [line for line in program.output.read_text().splitlines() if line.startswith("gaps-")] != expected:
@@ -45,6 +41,13 @@ def run(stage: Stage) -> str:
     if not is_complete or "isvalid: false" in text or set(re.findall(r"compresscodec: (\w+)", text)) != set(CODECS):
         raise Failure(f"kafka-dump-log shows other batches: see {dump.output}")
     return f"{len(programs)} clients read {len(expected)} records each"
+
+
+def start_all(stage: Stage, arguments: list[object], label: str = "") -> list[Program]:
+    programs = [
+        stage.start(name, [*command, *arguments], output=stage.folder / f"{name}{label}.txt") for name, command in commands().items()
+    ]
+    return [*programs, stage.start_java("java", str(SOURCES / "Read.java"), *arguments, output=stage.folder / f"java{label}.txt")]
 
 
 def history_files(stage: Stage, topic: str) -> list[Path]:
