@@ -106,7 +106,6 @@ def mirror_settings(kafka: str, highwater: str) -> dict[str, object]:
         "sync.group.offsets.enabled": "true",
         "emit.heartbeats.enabled": "false",
         "kafka.consumer.isolation.level": "read_committed",
-        "use.defaults.from": "source",
         "sync.topic.acls.enabled": "false",
         "refresh.topics.interval.seconds": 5,
         "refresh.groups.interval.seconds": 5,
