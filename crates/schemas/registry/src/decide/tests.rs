@@ -414,6 +414,11 @@ fn options_that_java_or_confluents_registry_drop_hide_no_version() {
     let descriptor =
         Definition { text: registry.catalog.parse(&with).unwrap().serialized().unwrap(), ..with.clone() };
     assert_eq!(registry.register("b", without), Ok((2, 1)));
-    assert_eq!(registry.register("b", descriptor), Ok((2, 1)));
-    assert_eq!(registry.register("b", with), Ok((1, 2)), "a user can add it");
+    let sent = Candidate::new(&registry.catalog, descriptor.clone(), Spelling::Canonical);
+    assert!(sent.look_up(&registry.catalog, &Subject::unchecked("b"), Among::Live).is_ok());
+    assert_eq!(
+        [descriptor, with].map(|each| registry.register("b", each)),
+        [Ok((1, 2)); 2],
+        "a user can add it"
+    );
 }
