@@ -363,19 +363,28 @@ async fn a_call_that_is_cancelled_before_its_message_arrives_is_no_failure_of_th
     assert_eq!(Page::of(&node).await.sum("highwater_requests_total", &cancelled), 1.0);
 }
 
+/// Also has the series of a standby.
 async fn page_with_backup() -> Page {
-    let [bucket, data] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
+    let [bucket, data, standby_data] = [(); 3].map(|()| tempfile::tempdir().expect("a temporary directory"));
     let storage_url = Some(format!("file://{}", bucket.path().display()).parse().expect("an address"));
-    let node = TestNode::start_in(data, |config| NodeConfig { storage_url, ..config }).await;
+    let node =
+        TestNode::start_in(data, |config| NodeConfig { storage_url: Option::clone(&storage_url), ..config })
+            .await;
     let admin = Client::connect([node.node.grpc_address().to_string()]).expect("an address").admin();
     let set = [("backup.enable".to_owned(), "true".to_owned())].into();
     admin
         .alter_cluster_settings(v1::AlterClusterSettingsRequest { set, reset: Vec::new() })
         .await
         .expect("changed");
-    eventually_some("a metric has the age of a restore point", async || {
-        let page = Page::of(&node).await;
-        page.series.iter().any(|(name, ..)| name == "highwater_backup_age_seconds").then_some(page)
-    })
-    .await
+    let page_with = async |node: &TestNode, metric: &str| {
+        let found = async || {
+            Some(Page::of(node).await).filter(|page| page.series.iter().any(|(name, ..)| name == metric))
+        };
+        eventually_some("a metric has the age of a restore point", found).await
+    };
+    let mut page = page_with(&node, "highwater_backup_age_seconds").await;
+    let as_standby = |config| NodeConfig { storage_restore_url: storage_url.clone(), storage_url, ..config };
+    let standby = TestNode::start_in(standby_data, as_standby).await;
+    page.series.extend(page_with(&standby, "highwater_standby_age_seconds").await.series);
+    page
 }
