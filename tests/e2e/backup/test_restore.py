@@ -199,7 +199,7 @@ def test_a_restored_topic_that_is_deleted_during_its_copy_still_needs_its_source
     # The copy cannot finish without this object.
     [tail] = directory.objects("*.tail")
     hidden = tail.rename(directory.root / "hidden")
-    nodes.run("backup restore --yes")
+    nodes.run("backup restore --yes --allow-incomplete")
     nodes.run("topic delete t --yes")
     hidden.rename(tail)
     wait_for("it takes a point", lambda: nodes.attempt("backup create").returncode == 0)
