@@ -65,7 +65,7 @@ def test_rules_for_subjects_groups_and_ranges_apply_on_every_node(nodes):
     nodes.run("acl add Group:remote write --topic payroll --host 10.0.0.0/8")
     nodes.run("acl add Group:interns write --topic payroll --deny")
     expect(nodes, "payroll", 200, billing, developer)
-    expect(nodes, "payroll", 403, namesake, intern, token("Group:devs"), token("eve", groups="remote"))
+    expect(nodes, "payroll", 403, namesake, certificate(nodes, "/O=Other/CN=CN=billing,O=Shop"), intern, token("Group:devs"), token("eve", groups="remote"))
     assert "left the user's groups out" in api(nodes, token("many", _claim_names={"groups": "src1"})).refusal(401, "GET", "/topics")
     [notice] = [notice for notice in nodes.json("cluster status")["notices"] if notice["kind"] == "shared_user"]
     assert "CN=billing,O=Other; CN=billing,O=Shop" in notice["message"]

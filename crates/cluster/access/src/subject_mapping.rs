@@ -43,7 +43,9 @@ impl SubjectMapping {
             return Some(MappedUser { name: ADMIN.to_owned(), is_common_name: false });
         }
         let (rule, name) = self.0.iter().find_map(|rule| Some((rule, rule.apply(subject, common_names)?)))?;
-        let name = if name == ADMIN && !matches!(rule, Rule::Legacy) { subject.to_owned() } else { name };
+        // Whoever requests a certificate may choose a common name that reads like the subject of another.
+        let is_reserved = name == ADMIN || (matches!(rule, Rule::CommonName) && name.contains('='));
+        let name = if is_reserved && !matches!(rule, Rule::Legacy) { subject.to_owned() } else { name };
         let is_common_name = matches!(rule, Rule::CommonName | Rule::Legacy);
         (!name.is_empty()).then_some(MappedUser { name, is_common_name })
     }
