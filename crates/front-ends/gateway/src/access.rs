@@ -303,15 +303,19 @@ impl Access {
         }
     }
 
+    /// Refuses a token with unknown groups if its user could thereby escape a deny rule.
     fn groups_in(&self, token: &str) -> Result<Vec<String>, BrokerError> {
-        let (settings, records) = (self.broker.cluster().settings(), self.broker.cluster().access());
-        let denies_a_group =
-            || records.rules.iter().any(|rule| rule.permission == Permission::Deny && rule.user.is_group());
-        groups_in_token(token, settings.of_cluster(GROUPS_CLAIM)).or_else(|| (!denies_a_group()).then(Vec::new)).ok_or_else(|| {
+        let cluster = self.broker.cluster();
+        if let Some(groups) = groups_in_token(token, cluster.settings().of_cluster(GROUPS_CLAIM)) {
+            return Ok(groups);
+        }
+        if cluster.access().rules.iter().any(|rule| rule.permission == Permission::Deny && rule.user.is_group())
+        {
             let message = "the issuer has left the user's groups out of the login token, and a deny rule names a group: \
                            let it list only the groups that are assigned to this application";
-            BrokerError::new(ErrorCode::Unauthenticated, message)
-        })
+            return Err(BrokerError::new(ErrorCode::Unauthenticated, message));
+        }
+        Ok(Vec::new())
     }
 
     /// Logs in a client with the password or token in its authorization header, and returns the client's rights. Checks

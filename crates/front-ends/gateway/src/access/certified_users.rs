@@ -8,7 +8,7 @@ use highwater_tls::Subject;
 use parking_lot::{Mutex, MutexGuard};
 
 /// Bounds the memory. Further users are served, but not compared.
-const USERS_MAX: usize = 10_000;
+const COMPARED_USERS_MAX: usize = 10_000;
 /// A warning needs only examples.
 const NAMED_MAX: usize = 3;
 
@@ -29,7 +29,7 @@ impl CertifiedUsers {
         let mut mapped = self.under(rules);
         let user = mapped.mapping.user_of(&subject.name, &subject.common_names)?;
         if user.is_common_name
-            && (mapped.subjects.len() < USERS_MAX || mapped.subjects.contains_key(&user.name))
+            && (mapped.subjects.len() < COMPARED_USERS_MAX || mapped.subjects.contains_key(&user.name))
         {
             let subjects = mapped.subjects.entry(user.name.clone()).or_default();
             subjects.extend((user.name == ADMIN).then(|| ADMIN_SUBJECT.to_owned()));
