@@ -98,6 +98,34 @@ async fn kafkas_tools_and_highwaters_own_administer_the_same_access_rules() {
 }
 
 #[tokio::test]
+async fn a_rule_is_removed_with_the_spelling_of_the_host_that_added_it() {
+    let node = SecureNode::start(&[]).await;
+    let (mut admin, host) = (KafkaClient::connect_as(&node, ADMIN).await, "0:0:0:0:0:0:0:1".to_owned());
+    let rule = AclCreation {
+        resource_type: TOPIC,
+        resource_name: "orders".to_owned(),
+        resource_pattern_type: LITERAL,
+        principal: "User:clerk".to_owned(),
+        host: host.clone(),
+        operation: ALL,
+        permission_type: ALLOW,
+    };
+    let creations = vec![AclCreation { host: "::2".to_owned(), ..rule.clone() }, rule];
+    let _: CreateAclsResponse = admin.call(Api::CreateAcls, &CreateAclsRequest { creations }).await;
+    let filters = vec![DeleteAclsFilter {
+        resource_type_filter: ANY,
+        pattern_type_filter: ANY,
+        host_filter: Some(host),
+        operation: ANY,
+        permission_type: ANY,
+        ..Default::default()
+    }];
+    let deleted: DeleteAclsResponse = admin.call(Api::DeleteAcls, &DeleteAclsRequest { filters }).await;
+    let hosts: Vec<_> = deleted.filter_results[0].matching_acls.iter().map(|rule| &*rule.host).collect();
+    assert_eq!(hosts, ["::1"]);
+}
+
+#[tokio::test]
 async fn without_logins_a_denial_applies_to_every_protocol_until_it_is_removed() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let node = TestNode::start_in(directory, |config| with_amqp(with_kafka(config))).await;

@@ -7,6 +7,7 @@ use highwater_access::{
 };
 use highwater_gateway::{AccessRecords, to};
 use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::acl_codes::{ALLOW, ANY, DENY, LITERAL, MATCH, PREFIXED, resource_types};
 use highwater_kafka_wire::messages::create_acls::{
     AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
 };
@@ -20,25 +21,15 @@ use highwater_kafka_wire::messages::describe_acls::{
 use crate::handler::{Call, Handler};
 use crate::rejection::{Rejection, outcome};
 
-/// Filter value that matches everything.
-const ANY: i8 = 1;
-/// Pattern type of a filter that selects every rule that applies to a given resource name, including prefix
-/// rules and rules for all names.
-const MATCH: i8 = 2;
-const LITERAL: i8 = 3;
-const PREFIXED: i8 = 4;
-const DENY: i8 = 2;
-const ALLOW: i8 = 3;
 const WILDCARD: &str = "*";
 /// Kafka's code for the first operation in [`Operation::ALL`].
 const FIRST_OPERATION: i8 = 2;
-/// Kafka's codes for the resource types.
-const KINDS: [(i8, ResourceKind); 4] = [
-    (2, ResourceKind::Topic),
-    (3, ResourceKind::Group),
-    (4, ResourceKind::Cluster),
-    (5, ResourceKind::TransactionalId),
-];
+const KINDS: [(i8, ResourceKind); 4] = resource_types(
+    ResourceKind::Topic,
+    ResourceKind::Group,
+    ResourceKind::Cluster,
+    ResourceKind::TransactionalId,
+);
 
 /// A rule as represented in Kafka's protocol.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -178,6 +169,8 @@ impl Filter {
     fn matches(&self, rule: &AccessRule, wire: &WireRule) -> bool {
         let is = |filter: i8, value: i8| filter == ANY || filter == value;
         let has = |filter: &Option<String>, value: &str| filter.as_ref().is_none_or(|filter| filter == value);
+        // An address has several spellings. Java writes `::1` as `0:0:0:0:0:0:0:1`.
+        let is_host = |host: &String| *host == wire.host || host.parse().is_ok_and(|it| rule.host == Some(it));
         let is_named = match self.pattern {
             MATCH => self.name.as_ref().is_none_or(|name| rule.pattern.matches(name)),
             pattern => is(pattern, wire.pattern) && has(&self.name, &wire.name),
@@ -185,7 +178,7 @@ impl Filter {
         is_named
             && is(self.kind, wire.kind)
             && has(&self.principal, &wire.principal)
-            && has(&self.host, &wire.host)
+            && self.host.as_ref().is_none_or(is_host)
             && is(self.operation, wire.operation)
             && is(self.permission, wire.permission)
     }

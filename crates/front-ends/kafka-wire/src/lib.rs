@@ -12,6 +12,7 @@
 //! - Record batches are never copied: a request contains slices of the frame, and a response contains the
 //!   slices that the server passes in.
 
+pub mod acl_codes;
 mod error_code;
 mod frame;
 mod message;
