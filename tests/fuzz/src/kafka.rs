@@ -1,16 +1,27 @@
-//! Fuzz target for requests from Kafka clients. The Kafka port can receive arbitrary bytes.
+//! Fuzz targets for Kafka's protocol: the requests of any client, and the responses that `kafka move` reads.
 
 use bytes::Bytes;
 use highwater_kafka_wire::messages::{
+    api_versions::ApiVersionsResponse,
     create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
-    fetch::{FetchPartition, FetchRequest, FetchTopic},
+    describe_acls::{AclDescription, DescribeAclsResource, DescribeAclsResponse},
+    describe_client_quotas::DescribeClientQuotasResponse,
+    describe_configs::DescribeConfigsResponse,
+    describe_user_scram_credentials::DescribeUserScramCredentialsResponse,
+    fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchableTopicResponse, PartitionData},
     join_group::{JoinGroupRequest, JoinGroupRequestProtocol},
-    metadata::{MetadataRequest, MetadataRequestTopic},
+    list_groups::ListGroupsResponse,
+    list_offsets::ListOffsetsResponse,
+    metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic},
+    offset_fetch::OffsetFetchResponse,
+    offset_for_leader_epoch::OffsetForLeaderEpochResponse,
     produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
+    sasl_authenticate::SaslAuthenticateResponse,
+    sasl_handshake::SaslHandshakeResponse,
 };
-use highwater_kafka_wire::{Api, Frame, Message, Reader, Request, RequestHeader};
+use highwater_kafka_wire::{Api, Frame, Message, Reader, Records, Request, RequestHeader};
 
-/// Size of the length prefix of a frame. The target expects requests without this prefix.
+/// Size of the length prefix of a frame. The targets expect frames without this prefix.
 const LENGTH_BYTES: usize = 4;
 
 /// Decodes a request, as the listener does.
@@ -50,4 +61,57 @@ fn seeds(api: Api, request: &impl Message) -> Vec<Vec<u8>> {
         Frame::request(&header, request).0.concat().split_off(LENGTH_BYTES)
     };
     versions.map(frame).to_vec()
+}
+
+/// Decodes a frame as each response of a move, in each version.
+pub fn kafka_response(input: &[u8]) {
+    fn read<T: Message>(api: Api, frame: &Bytes) {
+        for version in api.versions().filter_map(|number| api.version(number)) {
+            let _ = Frame::read_response::<T>(api, version, frame.clone());
+        }
+    }
+    let frame = &Bytes::copy_from_slice(input);
+    read::<ApiVersionsResponse>(Api::ApiVersions, frame);
+    read::<SaslHandshakeResponse>(Api::SaslHandshake, frame);
+    read::<SaslAuthenticateResponse>(Api::SaslAuthenticate, frame);
+    read::<MetadataResponse>(Api::Metadata, frame);
+    read::<ListOffsetsResponse>(Api::ListOffsets, frame);
+    read::<OffsetForLeaderEpochResponse>(Api::OffsetForLeaderEpoch, frame);
+    read::<FetchResponse>(Api::Fetch, frame);
+    read::<DescribeConfigsResponse>(Api::DescribeConfigs, frame);
+    read::<ListGroupsResponse>(Api::ListGroups, frame);
+    read::<OffsetFetchResponse>(Api::OffsetFetch, frame);
+    read::<DescribeAclsResponse>(Api::DescribeAcls, frame);
+    read::<DescribeClientQuotasResponse>(Api::DescribeClientQuotas, frame);
+    read::<DescribeUserScramCredentialsResponse>(Api::DescribeUserScramCredentials, frame);
+}
+
+/// Returns responses with nested arrays, strings and records, in all versions.
+pub fn response_seeds() -> Vec<Vec<u8>> {
+    fn frames(api: Api, response: &impl Message) -> Vec<Vec<u8>> {
+        let versions = api.versions().filter_map(|number| api.version(number));
+        versions
+            .map(|version| Frame::response(api, version, 1, response).0.concat().split_off(LENGTH_BYTES))
+            .collect()
+    }
+    let name = || "topic".to_owned();
+    let data = PartitionData {
+        aborted_transactions: Some(vec![Default::default()]),
+        records: Some(Records(vec![Bytes::from_static(&[7; 80])])),
+        ..Default::default()
+    };
+    let fetched = FetchableTopicResponse { topic: name(), partitions: vec![data], ..Default::default() };
+    let described = MetadataResponseTopic {
+        name: Some(name()),
+        partitions: vec![Default::default()],
+        ..Default::default()
+    };
+    let acls = vec![AclDescription { principal: "User:bob".to_owned(), ..Default::default() }];
+    let guarded = DescribeAclsResource { resource_name: name(), acls, ..Default::default() };
+    [
+        frames(Api::Fetch, &FetchResponse { responses: vec![fetched], ..Default::default() }),
+        frames(Api::Metadata, &MetadataResponse { topics: vec![described], ..Default::default() }),
+        frames(Api::DescribeAcls, &DescribeAclsResponse { resources: vec![guarded], ..Default::default() }),
+    ]
+    .concat()
 }

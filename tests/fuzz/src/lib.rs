@@ -55,6 +55,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "field_search", run: http::field_search, seeds: http::field_seeds },
     Target { name: "reader_position", run: positions::reader_position, seeds: positions::position_seeds },
     Target { name: "kafka_request", run: kafka::kafka_request, seeds: kafka::request_seeds },
+    Target { name: "kafka_response", run: kafka::kafka_response, seeds: kafka::response_seeds },
     Target { name: "metadata_command", run: metadata::metadata_command, seeds: metadata::command_seeds },
     Target { name: "metadata_snapshot", run: metadata::metadata_snapshot, seeds: metadata::snapshot_seeds },
     Target { name: "peer_frame", run: peer::peer_frame, seeds: peer::peer_frame_seeds },
