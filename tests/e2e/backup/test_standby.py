@@ -1,12 +1,13 @@
 """A second site: `backup copy`, the age of its point, the fail-over and the way back."""
 
+import os
 import shutil
 
 import pytest
 from harness import page, wait_for
 
 from backup.bucket_clusters import Directory
-from backup.clients import producer, read, write
+from backup.clients import producer, read, values, write
 
 
 def copy(nodes, source, target):
@@ -36,6 +37,10 @@ def test_the_second_site_takes_over_with_whole_transactions_and_gives_everything
     wait_for("the copy has the point", lambda: any(int(point.name[:10]) >= number for point in far.objects("*.point")))
     wait_for("the standby knows its age", lambda: second.backup()["standby_age_ms"] is not None)
     assert "\nhighwater_standby_age_seconds" in page(second.ports["http"][0], "metrics")
+    second.run("backup verify --from", first.json("cluster status")["cluster_id"])
+    second.create_topic("smoke", 1)
+    wait_for("the standby reports its topic", lambda: "it has the topic smoke" in str(second.backup()["problems"]))
+    second.run("topic delete smoke --yes")
     assert "itself" in first.attempt("backup copy --from", directory.url, "--to", directory.url).stderr
     first.destroy()
 
@@ -99,3 +104,19 @@ def test_the_copy_refuses_damage_and_deletes_only_what_no_point_lists(directory,
     wait_for("it has claimed its folder", lambda: far.objects("claims/[0-9a-f]*"))
     copy(first, directory, far)
     assert garbage.exists()
+
+
+def test_an_object_that_was_cut_short_stops_a_restore_until_the_copy_has_replaced_it(directory, start, tmp_path):
+    first, far = start(directory.url), Directory(tmp_path / "far")
+    first.create_topic("orders", 1)
+    write(first, "orders", values(0, 100))
+    first.run("cluster set backup.enable=true")
+    first.run("backup create")
+    copy(first, directory, far)
+    for tail in far.objects("*.tail"):
+        os.truncate(tail, tail.stat().st_size // 2)
+    second = start(far.url)
+    assert "is incomplete" in second.attempt("backup restore --yes").stderr
+    copy(first, directory, far)
+    second.run("backup restore --yes")
+    assert read(second, "orders") == values(0, 100)

@@ -138,7 +138,7 @@ impl Backup {
             0 => "a restore needs its source until the next restore point".to_owned(),
             left => format!("a restore has yet to copy {} from its source", bytes(left)),
         };
-        let next = "all records can be read already; keep the folder of the lost cluster";
+        let next = "all records can be read already; keep the source's folder in the bucket";
         Some(cluster_finding(FindingKind::RestoreCopying, &message, next))
     }
 

@@ -287,11 +287,20 @@ impl Archive {
         folder: &str,
         select: impl Fn(String) -> Option<T>,
     ) -> Result<Vec<T>, ArchiveError> {
+        self.list_sizes(folder, |key, _| select(key)).await
+    }
+
+    /// Like [`Archive::list`], and `select` also gets the size of each object.
+    pub async fn list_sizes<T>(
+        &self,
+        folder: &str,
+        select: impl Fn(String, u64) -> Option<T>,
+    ) -> Result<Vec<T>, ArchiveError> {
         let mut selected = Vec::new();
         for bucket in self.buckets_for(folder) {
-            let mut keys = bucket.list(folder);
-            while let Some(key) = self.request(bucket, "list", folder, keys.try_next()).await? {
-                selected.extend(select(key));
+            let mut keys = bucket.list_sizes(folder);
+            while let Some((key, size)) = self.request(bucket, "list", folder, keys.try_next()).await? {
+                selected.extend(select(key, size));
             }
         }
         Ok(selected)

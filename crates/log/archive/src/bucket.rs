@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::TryStreamExt as _;
 use futures_util::stream::BoxStream;
 use tokio::sync::Notify;
 
@@ -35,8 +36,13 @@ pub trait Bucket: fmt::Display + Send + Sync + 'static {
     /// Succeeds also for keys that do not exist.
     async fn delete(&self, keys: Vec<String>) -> Result<(), BucketError>;
 
-    /// Returns the keys below a folder, at any depth and in any order.
-    fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>>;
+    /// Returns the keys below a folder with the sizes of their objects, at any depth and in any order.
+    fn list_sizes<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<(String, u64), BucketError>>;
+
+    /// Like [`Bucket::list_sizes`], but returns only the keys.
+    fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>> {
+        Box::pin(self.list_sizes(folder).map_ok(|(key, _)| key))
+    }
 
     /// Returns the names of the top folders.
     async fn folders(&self) -> Result<Vec<String>, BucketError>;

@@ -9,6 +9,7 @@ mod bookmarks;
 mod bucket;
 mod cache;
 mod calls;
+mod claim_key;
 mod error;
 mod exact_read;
 mod garbage;
@@ -35,6 +36,7 @@ pub use calls::{
     Answer, BucketReport, Call, PointKind, PointRequest, ReturnCall, ReturnedPartition, Step, StepAnswer,
     StepCall,
 };
+pub use claim_key::ClaimKey;
 pub use error::ArchiveError;
 pub use garbage::Roots;
 pub use manifest::{Bounds, Generation, Manifest, ManifestChange, ManifestVersion};

@@ -81,6 +81,14 @@ impl ObjectRecord {
         locate(&self.key).stored_key
     }
 
+    /// Returns whether its batches and its index fit into this many bytes under [`ObjectRecord::stored_key`]. A tool that
+    /// copies a directory leaves a shorter file if it is interrupted.
+    pub fn fits_in(&self, stored_bytes: u64) -> bool {
+        let in_pack = locate(&self.key).bytes_in_pack;
+        stored_bytes
+            >= in_pack.map_or(self.file.size.saturating_add(self.index_bytes.into()), |bytes| bytes.end)
+    }
+
     pub(crate) fn is_packed(&self) -> bool {
         locate(&self.key).bytes_in_pack.is_some()
     }

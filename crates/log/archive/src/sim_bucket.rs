@@ -155,10 +155,11 @@ impl Bucket for SimBucket {
         .await
     }
 
-    fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>> {
+    fn list_sizes<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<(String, u64), BucketError>> {
         let prefix = format!("{folder}/");
         let keys = self.read(move |objects| {
-            objects.keys().filter(|key| key.starts_with(&prefix)).cloned().map(Ok).collect::<Vec<_>>()
+            let below = objects.iter().filter(|(key, _)| key.starts_with(&prefix));
+            below.map(|(key, bytes)| Ok((key.clone(), bytes.len() as u64))).collect::<Vec<_>>()
         });
         keys.map_ok(stream::iter).try_flatten_stream().boxed()
     }

@@ -92,12 +92,12 @@ impl Bucket for Directory {
         self.run(DELETE_THREADS, async move { store.delete(keys).await }).await
     }
 
-    fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>> {
+    fn list_sizes<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<(String, u64), BucketError>> {
         let store = Arc::clone(&self.store);
         let folder = folder.to_owned();
-        let (sender, mut listed) = mpsc::channel::<Result<String, BucketError>>(LISTED_AHEAD_MAX);
+        let (sender, mut listed) = mpsc::channel::<Result<(String, u64), BucketError>>(LISTED_AHEAD_MAX);
         let listing = async move {
-            let mut keys = store.list(&folder);
+            let mut keys = store.list_sizes(&folder);
             while let Some(key) = keys.next().await {
                 if sender.send(key).await.is_err() {
                     break;

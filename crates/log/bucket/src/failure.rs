@@ -78,8 +78,8 @@ fn advice(code: &str) -> Option<&'static str> {
         "AccessDenied" => {
             "a node needs GetObject, PutObject, DeleteObject and ListBucket, and the use of the bucket's KMS key if it has one"
         }
-        "NoSuchBucket" => "create the bucket, or correct its name in storage.url",
-        "PermanentRedirect" => "the bucket is in another region; add ?region=NAME to storage.url",
+        "NoSuchBucket" => "create the bucket, or correct its name in the URL",
+        "PermanentRedirect" => "the bucket is in another region; add ?region=NAME to the URL",
         "RequestTimeTooSkewed" => "correct this node's clock",
         _ => return None,
     })

@@ -125,10 +125,11 @@ impl Bucket for Store {
         errors.find(|error| *error != BucketError::NotFound).map_or(Ok(()), Err)
     }
 
-    fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>> {
+    fn list_sizes<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<(String, u64), BucketError>> {
         let found = self.objects.list(Some(&self.path(folder)));
-        let keys = found
-            .map(|found| found.map(|found| self.key(&found.location)).map_err(|error| self.failed(&error)));
+        let keys = found.map(|found| {
+            found.map(|found| (self.key(&found.location), found.size)).map_err(|error| self.failed(&error))
+        });
         self.check_directory().map_ok(|()| keys).try_flatten_stream().boxed()
     }
 

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use highwater_archive::{
-    Archive, ArchiveError, Bucket, FormatError, Object, ObjectKey, ObjectRecord, Pack, PackKey, RestorePoint,
+    Archive, ArchiveError, Bucket, ClaimKey, FormatError, Object, ObjectKey, ObjectRecord, Pack, PackKey,
+    RestorePoint,
 };
 use highwater_types::{ClusterId, RestorePointId, Stamp};
 use tokio::time::Instant;
@@ -27,8 +28,10 @@ pub struct BucketCopy {
     source: Arc<Archive>,
     target: Arc<dyn Bucket>,
     keep: Duration,
-    /// The keys in the copy, as of the last listing and the uploads since.
-    present: Option<BTreeSet<String>>,
+    /// The sizes in the copy by their keys, as of the last listing and the uploads since.
+    present: Option<BTreeMap<String, u64>>,
+    /// The last point of each cluster whose objects were compared with that listing.
+    complete: BTreeMap<ClusterId, RestorePointId>,
     swept_at: Option<Instant>,
 }
 
@@ -46,7 +49,14 @@ pub struct Round {
 impl BucketCopy {
     /// Sends no request. `keep` is how far back the copy's points reach.
     pub fn new(source: &Arc<dyn Bucket>, target: Arc<dyn Bucket>, keep: Duration) -> Self {
-        Self { source: Archive::of_command(source, NO_FOLDER), target, keep, present: None, swept_at: None }
+        Self {
+            source: Archive::of_command(source, NO_FOLDER),
+            target,
+            keep,
+            present: None,
+            complete: BTreeMap::new(),
+            swept_at: None,
+        }
     }
 
     /// Brings the copy up to date. A round that fails or is dropped leaves its objects for the next one.
@@ -73,7 +83,8 @@ impl BucketCopy {
 
     /// Skips the folders without a claim. They are copies themselves, or are from `highwater kafka move`.
     async fn copy_newest(&mut self, cluster: ClusterId, round: &mut Round) -> Result<(), CopyError> {
-        if self.source.list(&format!("{cluster}/claims"), |key| claimant(&key)).await?.is_empty() {
+        let claims = ClaimKey::folder(cluster);
+        if self.source.list(&claims, |key| ClaimKey::parse(&key)).await?.is_empty() {
             return Ok(());
         }
         let points = self.source.points(cluster).await?;
@@ -83,24 +94,24 @@ impl BucketCopy {
             Err(ArchiveError::Missing { .. }) => {}
             found => return Err(found.map_or_else(CopyError::Bucket, |_| CopyError::Fork { cluster })),
         }
-        let claims = format!("{cluster}/claims/");
         let present = self.present().await?;
         if present
             .range(claims.clone()..)
-            .take_while(|key| key.starts_with(&claims))
-            .any(|key| claimant(key).is_some())
+            .take_while(|(key, _)| key.starts_with(&claims))
+            .any(|(key, _)| ClaimKey::parse(key).is_some())
         {
             return Err(CopyError::OwnBucket { bucket: self.target.to_string(), cluster });
         }
-        if !present.contains(&newest.to_string()) {
+        if self.complete.get(&cluster) != Some(&newest) {
             let point = self.source.examine_point(newest).await?;
             // A dying site loses partitions first, and a restore refuses a torn point (S2).
             if let Some(earlier) = point.last_consistent.filter(|earlier| points.contains(earlier))
-                && !self.present().await?.contains(&earlier.to_string())
+                && !self.present().await?.contains_key(&earlier.to_string())
             {
                 round.copied_bytes += self.copy_point(&*self.source.examine_point(earlier).await?).await?;
             }
             round.copied_bytes += self.copy_point(&point).await?;
+            self.complete.insert(cluster, newest);
         }
         round.points.push(newest);
         Ok(())
@@ -109,24 +120,29 @@ impl BucketCopy {
     async fn copy_point(&mut self, point: &RestorePoint) -> Result<u64, ArchiveError> {
         let (source, target) = (Arc::clone(&self.source), Arc::clone(&self.target));
         let present = self.present().await?;
-        let mut missing: BTreeMap<_, _> = point.objects().map(|object| (object.stored_key(), object)).collect();
-        missing.retain(|key, _| !present.contains(*key));
+        let is_whole =
+            |object: &ObjectRecord| present.get(object.stored_key()).is_some_and(|size| object.fits_in(*size));
+        let missing = point.objects().filter(|object| !is_whole(object));
+        let missing: BTreeMap<_, _> = missing.map(|object| (object.stored_key(), object)).collect();
         let copy =
             async |(key, object)| Ok::<_, ArchiveError>((key, copy_object(&source, &target, object).await?));
         let (mut transfers, mut bytes) =
             (stream::iter(missing).map(copy).buffer_unordered(CONCURRENT_TRANSFERS), 0);
         while let Some(copied) = transfers.next().await {
             let (key, size): (&str, u64) = copied?;
-            present.insert(key.to_owned());
+            present.insert(key.to_owned(), size);
             bytes += size;
         }
         // Its own bytes, because it may have fields that this build does not know.
         let key = point.id.to_string();
         let encoded = source.get(&key, None).await?;
         RestorePoint::decode_object(encoded.clone()).map_err(|reason| damaged(&key, reason))?;
-        bytes += encoded.len() as u64;
-        Archive::of_command(&target, point.id.cluster).put(&key, vec![encoded]).await?;
-        present.insert(key);
+        let size = encoded.len() as u64;
+        if present.get(&key) != Some(&size) {
+            Archive::of_command(&target, point.id.cluster).put(&key, vec![encoded]).await?;
+            present.insert(key, size);
+            bytes += size;
+        }
         Ok(bytes)
     }
 
@@ -134,8 +150,9 @@ impl BucketCopy {
     async fn sweep(&mut self, newest: &[RestorePointId]) -> Result<Option<ClusterId>, ArchiveError> {
         let (target, keep) = (Arc::clone(&self.target), self.keep);
         self.present = None;
+        self.complete.clear();
         let present = self.present().await?;
-        if let Some(cluster) = present.iter().find_map(|key| claimant(key)) {
+        if let Some(ClaimKey { cluster, .. }) = present.keys().find_map(|key| ClaimKey::parse(key)) {
             return Ok(Some(cluster));
         }
         let reader = Archive::of_command(&target, NO_FOLDER);
@@ -146,9 +163,9 @@ impl BucketCopy {
                 kept_points::expired(&points, reader.examine_point(last).await?.last_consistent, keep);
             delete(&target, cluster, expired.iter().map(ToString::to_string).collect(), present).await?;
         }
-        let mut garbage: BTreeSet<_> = present.iter().filter(|key| owner_of(key).is_some()).cloned().collect();
+        let mut garbage: BTreeSet<_> = present.keys().filter(|key| owner_of(key).is_some()).cloned().collect();
         // The points of all folders count, because a restored cluster borrows from its source.
-        for id in present.iter().filter_map(|key| RestorePointId::parse(key)) {
+        for id in present.keys().filter_map(|key| RestorePointId::parse(key)) {
             for object in reader.examine_point(id).await?.objects() {
                 garbage.remove(object.stored_key());
             }
@@ -160,11 +177,11 @@ impl BucketCopy {
         Ok(None)
     }
 
-    async fn present(&mut self) -> Result<&mut BTreeSet<String>, ArchiveError> {
+    async fn present(&mut self) -> Result<&mut BTreeMap<String, u64>, ArchiveError> {
         if self.present.is_none() {
-            let (target, mut keys) = (Archive::of_command(&self.target, NO_FOLDER), BTreeSet::new());
+            let (target, mut keys) = (Archive::of_command(&self.target, NO_FOLDER), BTreeMap::new());
             for cluster in target.clusters().await? {
-                keys.extend(target.list(&cluster.to_string(), Some).await?);
+                keys.extend(target.list_sizes(&cluster.to_string(), |key, size| Some((key, size))).await?);
             }
             self.present = Some(keys);
         }
@@ -197,7 +214,7 @@ async fn delete(
     target: &Arc<dyn Bucket>,
     folder: ClusterId,
     keys: Vec<String>,
-    present: &mut BTreeSet<String>,
+    present: &mut BTreeMap<String, u64>,
 ) -> Result<(), ArchiveError> {
     for key in &keys {
         present.remove(key);
@@ -207,12 +224,6 @@ async fn delete(
 
 fn owner_of(key: &str) -> Option<ClusterId> {
     ObjectKey::parse(key).map(|key| key.cluster).or_else(|| PackKey::parse(key).map(|key| key.cluster))
-}
-
-/// A node also tests its rights in the folder of the claims, under a name that is no number.
-fn claimant(key: &str) -> Option<ClusterId> {
-    let (cluster, name) = key.split_once("/claims/")?;
-    u64::from_str_radix(name, 16).ok().and(cluster.parse().ok())
 }
 
 fn damaged(key: &str, reason: FormatError) -> ArchiveError {

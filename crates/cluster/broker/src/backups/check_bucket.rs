@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_archive::ArchiveError;
+use highwater_archive::{ArchiveError, ClaimKey};
 use highwater_controller::{BackupChange, ClaimId, MetadataImage};
 use highwater_types::dynamic_settings::needs_bucket;
 use tokio::time::sleep;
@@ -54,13 +54,13 @@ impl Backups {
     }
 
     fn key_of_claim(&self, ClaimId(claim): ClaimId) -> String {
-        format!("{}/claims/{claim:016x}", self.cluster_id())
+        ClaimKey { cluster: self.cluster_id(), claim }.to_string()
     }
 
     /// Finds a missing permission at the start, and not only when the first object expires.
     async fn try_each_right(&self) -> Result<(), ArchiveError> {
         let archive = self.archive()?;
-        let folder = format!("{}/claims", self.cluster_id());
+        let folder = ClaimKey::folder(self.cluster_id());
         let key = format!("{folder}/test-of-node-{}", self.cluster.node());
         archive.put(&key, vec![Bytes::from_static(CLAIM_TEXT)]).await?;
         archive.get(&key, None).await?;

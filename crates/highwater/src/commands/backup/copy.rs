@@ -48,12 +48,12 @@ pub(super) async fn run(args: CopyArgs, format: OutputFormat) -> Result<(), CliE
                 print(&round, format)?;
             }
             Err(error) if !args.follow || matches!(error, CopyError::OwnBucket { .. }) => {
-                return Err(CliError::NotCopied { reason: error.to_string() });
+                return Err(CliError::NotCopied { reason: explained(&error) });
             }
             Err(error) => {
                 let failure = Some(error.to_string());
                 if std::mem::replace(&mut last_failure, failure.clone()) != failure {
-                    say(&format!("warning: {error}; trying again"));
+                    say(&format!("warning: {}; trying again", explained(&error)));
                 }
             }
         }
@@ -64,9 +64,22 @@ pub(super) async fn run(args: CopyArgs, format: OutputFormat) -> Result<(), CliE
     }
 }
 
+/// A bucket's errors are worded for a node, which has only one set of keys.
+fn explained(error: &CopyError) -> String {
+    match error.to_string() {
+        reason if reason.contains("AWS_") => {
+            format!("{reason}; --from takes its own keys from the variables FROM_AWS_…")
+        }
+        reason => reason,
+    }
+}
+
 /// The address is no argument of clap, whose error would repeat a password in it.
 pub(crate) fn open_bucket(option: &str, url: &str, prefix: &str) -> Result<Arc<dyn Bucket>, CliError> {
-    let unusable = |reason: String| CliError::NotCopied { reason: format!("{option}: {reason}") };
+    let unusable = |reason: String| {
+        let reason = reason.replace("storage.url", option).replace("the node's", "this command's");
+        CliError::NotCopied { reason: reason.replace(" AWS_", &format!(" {prefix}AWS_")) }
+    };
     let url = url.parse::<StorageUrl>().map_err(|error| unusable(error.to_string()))?;
     url.open_with_variables(prefix).map_err(|error| unusable(error.to_string()))
 }
@@ -74,7 +87,8 @@ pub(crate) fn open_bucket(option: &str, url: &str, prefix: &str) -> Result<Arc<d
 fn print(round: &Round, format: OutputFormat) -> Result<(), CliError> {
     if let Some(cluster) = round.claimed_by {
         say(&format!(
-            "note: cluster {cluster} uses the second bucket, and may need old points, so none is deleted there"
+            "note: cluster {cluster} uses the second bucket, and may need old points, so none is deleted there; if it \
+             is gone for good, and no restore needs it, delete its folder"
         ));
     }
     if format == OutputFormat::Json {
@@ -85,7 +99,11 @@ fn print(round: &Round, format: OutputFormat) -> Result<(), CliError> {
             &json!({ "points": points.collect::<Vec<_>>(), "copied_bytes": round.copied_bytes }),
         );
     }
-    let newest = round.points.iter().max_by_key(|point| point.at).expect("a round without a point fails");
-    let (number, date, copied) = (newest.number, newest.at.date(), bytes(round.copied_bytes));
-    print_text(&format!("the copy has restore point {number} of {date}; copied {copied}\n"))
+    let points = round.points.iter().map(|point| {
+        let owner =
+            if round.points.len() > 1 { format!(" of cluster {}", point.cluster) } else { String::new() };
+        format!("restore point {} of {}{owner}", point.number, point.at.date())
+    });
+    let (points, copied) = (points.collect::<Vec<_>>().join(", "), bytes(round.copied_bytes));
+    print_text(&format!("the copy has {points}; copied {copied}\n"))
 }
