@@ -66,12 +66,17 @@ def test_rules_for_subjects_groups_and_ranges_apply_on_every_node(nodes):
     nodes.run("acl add Group:interns write --topic payroll --deny")
     expect(nodes, "payroll", 200, billing, developer)
     expect(nodes, "payroll", 403, namesake, certificate(nodes, "/O=Other/CN=CN=billing,O=Shop"), intern, token("Group:devs"), token("eve", groups="remote"))
-    assert "left the user's groups out" in api(nodes, token("many", _claim_names={"groups": "src1"})).refusal(401, "GET", "/topics")
+    expect(nodes, "payroll", 200, token("ada", groups="all, devs"))
+    expect(nodes, "payroll", 403, token("bob", groups="devs,interns"))
+    for unknown in [{"_claim_names": {"groups": "src1"}}, {"groups": ["devs", {"name": "interns"}]}, {"groups": {"interns": {}}}]:
+        assert "left the user's groups out" in api(nodes, token("many", **unknown)).refusal(401, "GET", "/topics")
+    for login, names in [(namesake, "the subject CN=billing,O=Other"), (intern, "the groups devs, interns")]:
+        assert names in api(nodes, login).refusal(403, "GET", "/cluster/status")
     [notice] = [notice for notice in nodes.json("cluster status")["notices"] if notice["kind"] == "shared_user"]
     assert "CN=billing,O=Other; CN=billing,O=Shop" in notice["message"]
 
-    nodes.run("cluster set oidc.groups.claim=realm_access.roles")
-    expect(nodes, "payroll", 200, token("ada", realm_access={"roles": ["devs"]}))
+    nodes.run("cluster set oidc.groups.claim=resource_access.my.app.roles")
+    expect(nodes, "payroll", 200, token("ada", resource_access={"my.app": {"roles": ["devs"]}}))
     nodes.run("cluster set oidc.groups.claim=groups")
 
 
@@ -86,7 +91,7 @@ def test_only_listed_administrators_have_full_access_under_any_mapping(nodes):
     nodes.run("cluster set", "ssl.principal.mapping.rules=RULE:^CN=(.*?),.*$/$1/L", "super.users=User:bob;Group:ops")
     expect(nodes, "vault", 200, bob, token("grace", groups=["ops"]))
     expect(nodes, "vault", 403, wiki)
-    nodes.run("cluster revoke-certificates CN=bob,CN=Users,DC=shop")
+    nodes.run("cluster revoke-certificates User:CN=bob,CN=Users,DC=shop")
     expect(nodes, "vault", 401, bob, certificate(nodes, "/O=Shop"))
 
     nodes.run("acl add tuner alter-configs --cluster")
@@ -95,3 +100,15 @@ def test_only_listed_administrators_have_full_access_under_any_mapping(nodes):
     tuner.refusal(403, "PATCH", "/cluster/settings", json={"set": {"super.users": "User:tuner"}})
     for setting in ["super.users=bob", "ssl.principal.mapping.rules=RULE:(/x/"]:
         assert setting.split("=")[0] in nodes.attempt("cluster set", setting).stderr
+
+
+def test_names_that_would_fit_nobody_get_a_warning_or_are_refused(nodes):
+    for user in ["User:emailAddress=bob@shop,CN=bob", "CN=bob, O=Shop", "group:interns", "Group:*"]:
+        assert "warning" in nodes.attempt("acl add", user, "write", "--topic=misspelled", "--deny").stderr
+    for command, argument, reason in [
+        ("cluster revoke-certificates", "CN=bob, O=Shop", "fits no certificate"),
+        ("cluster set", "super.users=User:ada,User:bob", "names no single user"),
+        ("cluster set", "oidc.groups.claim=$.groups", "no JSONPath"),
+    ]:
+        refused = nodes.attempt(command, argument)
+        assert refused.returncode != 0 and reason in refused.stderr

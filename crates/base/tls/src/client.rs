@@ -14,7 +14,9 @@ use tokio_rustls::rustls::{
     AlertDescription, CertificateError, DEFAULT_VERSIONS, Error as TlsError, RootCertStore,
 };
 
-use crate::credentials::{Credentials, CredentialsError, certificates, load_roots, private_key, provider};
+use crate::credentials::{
+    Credentials, CredentialsError, certificates, load_roots, private_key, provider, unusable_pair,
+};
 use crate::pem_source::PemSource;
 use crate::web_trust::WebTrust;
 
@@ -44,11 +46,8 @@ impl ClientTls {
             None => builder.with_no_client_auth(),
             Some((certificate, key)) => {
                 let chain = certificates(certificate, "certificate")?;
-                let other = |_| CredentialsError::OtherKey {
-                    key: key.to_string(),
-                    certificate: certificate.to_string(),
-                };
-                builder.with_client_auth_cert(chain, private_key(key)?).map_err(other)?
+                let config = builder.with_client_auth_cert(chain, private_key(key)?);
+                config.map_err(|error| unusable_pair(&error, certificate, key))?
             }
         };
         Ok(Self::of(config, protocol))
@@ -87,7 +86,7 @@ impl ClientTls {
         let name = ServerName::try_from(host.to_owned())
             .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, format!("'{host}' is not a host name")))?;
         let connecting = TlsConnector::from(Arc::clone(&self.config)).connect(name, io);
-        connecting.await.map_err(|error| explain(error, host))
+        connecting.await.map_err(|error| explain(error, host, !self.config.alpn_protocols.is_empty()))
     }
 }
 
@@ -98,18 +97,20 @@ impl fmt::Debug for ClientTls {
 }
 
 /// Replaces the most frequent errors with messages that explain the problem to the user.
-fn explain(error: io::Error, host: &str) -> io::Error {
+fn explain(error: io::Error, host: &str, is_node: bool) -> io::Error {
     let Some(cause) = error.get_ref().and_then(|cause| cause.downcast_ref::<TlsError>()) else {
         return error;
     };
     let reason = match cause {
         TlsError::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-            "its certificate was issued by an authority that is not known here; is it a node of another cluster?"
-                .to_owned()
+            let guess = if is_node { "; is it a node of another cluster?" } else { "" };
+            format!("its certificate was issued by an authority that is not known here{guess}")
         }
         TlsError::InvalidCertificate(
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-        ) => format!("its certificate is not valid for '{host}'; connect to a name that the certificate contains"),
+        ) => format!(
+            "its certificate is not valid for '{host}'; connect to a name that the certificate contains"
+        ),
         TlsError::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             "its certificate has expired".to_owned()
         }

@@ -116,10 +116,8 @@ impl Credentials {
         let expires_at = TimestampMs(leaf.validity().not_after.timestamp().saturating_mul(1000));
         let owner = CertificateOwner::read(&leaf)
             .ok_or_else(|| CredentialsError::NoOwner { certificate: source.clone() })?;
-        let fits = CertifiedKey::from_der(chain.clone(), private.clone_key(), &provider());
-        if fits.is_err() {
-            return Err(CredentialsError::OtherKey { key: key.to_string(), certificate: source });
-        }
+        CertifiedKey::from_der(chain.clone(), private.clone_key(), &provider())
+            .map_err(|error| unusable_pair(&error, certificate, key))?;
         check_issuer(&roots, &chain).map_err(|error| match error {
             TlsError::InvalidCertificate(
                 CertificateError::Expired | CertificateError::ExpiredContext { .. },
@@ -200,7 +198,22 @@ pub(crate) fn private_key(source: &PemSource) -> Result<PrivateKeyDer<'static>, 
 }
 
 fn read(source: &PemSource, part: &'static str) -> Result<String, CredentialsError> {
-    source.read().map_err(|cause| CredentialsError::Read { part, source_name: source.to_string(), cause })
+    source.read().map_err(|cause| match cause.kind() {
+        // A binary file, such as a key store.
+        std::io::ErrorKind::InvalidData => CredentialsError::Missing { part, source_name: source.to_string() },
+        _ => CredentialsError::Read { part, source_name: source.to_string(), cause },
+    })
+}
+
+/// Explains why rustls has refused a certificate with its key. Before 3.2, `openssl x509 -req` writes version 1 by default.
+pub(crate) fn unusable_pair(error: &TlsError, certificate: &PemSource, key: &PemSource) -> CredentialsError {
+    match error {
+        TlsError::InvalidCertificate(_) => CredentialsError::Missing {
+            part: "valid certificate of X.509 version 3",
+            source_name: certificate.to_string(),
+        },
+        _ => CredentialsError::OtherKey { key: key.to_string(), certificate: certificate.to_string() },
+    }
 }
 
 /// Checks that a trusted authority issued the certificate, so that other nodes accept it.

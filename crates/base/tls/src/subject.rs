@@ -29,6 +29,24 @@ pub struct Subject {
 }
 
 impl Subject {
+    /// Returns whether a name looks like a subject, but is not spelled like any [`Subject::name`]. By default, openssl and
+    /// keytool print other forms.
+    pub fn is_misprinted(name: &str) -> bool {
+        let plain = name.split("\\\\").flat_map(|piece| piece.split('\\').enumerate());
+        let plain: String = plain.flat_map(|(place, piece)| piece.chars().skip(place.min(1))).collect();
+        let attributes: Vec<_> = plain.split([',', '+']).map(|attribute| attribute.split_once('=')).collect();
+        let is_keyword = |key: &str| KEYWORDS.iter().any(|(_, keyword)| *keyword == key);
+        let is_right = |(key, value): (&str, &str)| match value.strip_prefix('#') {
+            Some(hex) => hex.chars().all(|digit| digit.is_ascii_hexdigit()),
+            None => is_keyword(key) && !value.starts_with(' ') && !value.contains(['=', '#']),
+        };
+        let is_subject = attributes
+            .iter()
+            .flatten()
+            .any(|(key, _)| is_keyword(&key.trim_matches([' ', '/']).to_uppercase()));
+        is_subject && !attributes.into_iter().all(|attribute| attribute.is_some_and(is_right))
+    }
+
     pub(crate) fn read(subject: &X509Name<'_>) -> Self {
         let mut parts: Vec<String> =
             subject.iter_rdn().map(|part| part.iter().map(printed).collect::<Vec<_>>().join("+")).collect();
@@ -107,5 +125,22 @@ mod tests {
         let subject = Subject::read(parse(certificate.der()).unwrap().subject());
         assert_eq!(subject.name, r"1.2.840.113549.1.9.1=#1603614062,CN=\ x\,O\=Shop,O=Bäcker");
         assert_eq!(subject.common_names, [" x,O=Shop"]);
+        assert!(!Subject::is_misprinted(&subject.name));
+    }
+
+    #[test]
+    fn other_spellings_of_a_subject_are_recognized() {
+        let others = [
+            "CN=a, O=b",
+            "CN = a",
+            "/O=b/CN=a",
+            "cn=a,o=b",
+            "emailAddress=a@b,CN=a",
+            "CN=a=b",
+            "CN=a,O=Shop, Inc.",
+        ];
+        assert_eq!(others.map(Subject::is_misprinted), others.map(|_| true));
+        let right = ["bob", "Ym9i==", "team=blue", "CN=a+UID=b,O=c d", r"CN=a\\,O=Shop\, Inc."];
+        assert_eq!(right.map(Subject::is_misprinted), right.map(|_| false));
     }
 }

@@ -96,7 +96,10 @@ impl RuleUser {
 /// # Errors
 /// Says which entry is wrong.
 pub fn check_administrators(list: &str) -> Result<(), String> {
-    let is_valid = |entry: &str| is_principal(entry) && !entry.ends_with(':') && !entry.ends_with(":*");
+    let is_valid = |entry: &str| {
+        let hides_another = entry.split(',').skip(1).any(|rest| is_principal(rest.trim_start()));
+        is_principal(entry) && !entry.ends_with(':') && !entry.ends_with(":*") && !hides_another
+    };
     match administrators_in(list).find(|entry| !is_valid(entry)) {
         Some(entry) => Err(format!(
             "'{entry}' names no single user or group; write 'User:ada;User:CN=bob,O=Shop;Group:ops'"

@@ -82,6 +82,10 @@ impl Rule {
         let (replacement, rest) = split_at_slash(rest).ok_or_else(unknown)?;
         let pattern = Regex::new(pattern).and_then(|_| Regex::new(&format!("^(?:{pattern})$")));
         let pattern = pattern.map_err(|error| format!("the pattern of '{text}' is invalid: {error}"))?;
+        let mut named = replacement.split("${").skip(1).map(|rest| rest.split_once('}').map(|(name, _)| name));
+        if named.any(|name| name.is_none() || !pattern.capture_names().any(|known| known == name)) {
+            return Err(format!("the replacement of '{text}' names a group that its pattern lacks"));
+        }
         let (with_case, rest): (fn(&str) -> String, _) = match rest.split_at_checked(1) {
             Some(("L", rest)) => (str::to_lowercase, rest),
             Some(("U", rest)) => (str::to_uppercase, rest),
@@ -114,7 +118,7 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     })
 }
 
-/// Replaces `$1` to `$9`. As in Java, a letter after the digit is text.
+/// Replaces `$1` to `$9`, and `${name}`. As in Java, a letter after the digit is text.
 fn expanded(replacement: &str, groups: &Captures<'_, str>) -> String {
     let (mut name, mut characters) = (String::new(), replacement.chars().peekable());
     while let Some(character) = characters.next() {
@@ -124,6 +128,10 @@ fn expanded(replacement: &str, groups: &Captures<'_, str>) -> String {
             ('$', Some(number)) if number < groups.len() => {
                 characters.next();
                 name += groups.get(number).map_or("", |group| group.as_str());
+            }
+            ('$', None) if characters.next_if_eq(&'{').is_some() => {
+                let group: String = characters.by_ref().take_while(|next| *next != '}').collect();
+                name += groups.name(&group).map_or("", |group| group.as_str());
             }
             _ => name.push(character),
         }
@@ -152,6 +160,7 @@ mod tests {
             (patterns, "CN=Billing,OU=Services,O=Shop", Some("Billing")),
             (patterns, "CN=x,O=a/b", Some("XATA/B$3")),
             (patterns, "CN=x,O=a/b,C=DE", None),
+            (r"RULE:^CN=(?<cn>\w+),.*$/${cn}\/x/", "CN=intern,O=Shop", Some("intern/x")),
         ] {
             assert_eq!(user(rules, subject).as_deref(), expected, "{rules} for {subject}");
         }
@@ -168,7 +177,16 @@ mod tests {
 
     #[test]
     fn rules_that_cannot_be_read_are_refused() {
-        for rules in ["", "default", "DEFAULT LEGACY", "RULE:a/b", "RULE:(/b/", "RULE:a)|(b/c/", "RULE:a/b/X"] {
+        for rules in [
+            "",
+            "default",
+            "DEFAULT LEGACY",
+            "RULE:a/b",
+            "RULE:(/b/",
+            "RULE:a)|(b/c/",
+            "RULE:a/b/X",
+            "RULE:(a)/${b}/",
+        ] {
             assert!(rules.parse::<SubjectMapping>().is_err(), "{rules}");
         }
     }

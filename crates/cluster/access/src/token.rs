@@ -215,20 +215,28 @@ pub fn is_token(text: &str) -> bool {
     decode_header(text).is_ok()
 }
 
-/// Returns the groups in a token that has been checked. Returns `None` if the provider has left them out, as Microsoft
-/// Entra does for a user with more than 200.
+/// Returns the groups in a token that has been checked. Returns `None` if they have an unknown form, or if the provider
+/// has left them out, as Microsoft Entra does for a user with more than 200.
 pub fn groups_in_token(token: &str, claim: &str) -> Option<Vec<String>> {
     let claims = claims_of(token)?;
-    // The name of a claim can be a URL, which has dots too.
-    let found =
-        claims.get(claim).or_else(|| claim.split('.').try_fold(&claims, |object, name| object.get(name)));
-    match found {
-        Some(Value::Array(groups)) => {
-            Some(groups.iter().filter_map(Value::as_str).map(str::to_owned).collect())
+    match claim_at(&claims, claim) {
+        Some(Value::Array(groups)) => groups.iter().map(|group| group.as_str().map(str::to_owned)).collect(),
+        // The commas either separate groups, or are part of one name from a directory.
+        Some(Value::String(text)) => {
+            let listed = text.split(',').map(str::trim).filter(|group| group != text);
+            Some(listed.chain([text.as_str()]).map(str::to_owned).collect())
         }
-        Some(Value::String(group)) => Some(vec![group.clone()]),
-        _ => (claims["_claim_names"][claim].is_null() && claims["hasgroups"].is_null()).then(Vec::new),
+        None | Some(Value::Null) => {
+            (claims["_claim_names"][claim].is_null() && claims["hasgroups"].is_null()).then(Vec::new)
+        }
+        Some(_) => None,
     }
+}
+
+/// A dot leads into an object, unless it is part of a name such as a URL.
+fn claim_at<'a>(object: &'a Value, path: &str) -> Option<&'a Value> {
+    let inside = |(at, _)| claim_at(object.get(&path[..at])?, &path[at + 1..]);
+    object.get(path).or_else(|| path.match_indices('.').find_map(inside))
 }
 
 fn claims_of(token: &str) -> Option<Value> {

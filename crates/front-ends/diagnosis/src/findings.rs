@@ -452,7 +452,8 @@ fn plain_connections(node: &NodeView) -> Option<Finding> {
 fn shared_users(nodes: &[NodeView]) -> Vec<Finding> {
     let shared: BTreeMap<_, _> = nodes.iter().flat_map(|node| &node.shared_users).collect();
     let next = "if they are not the same program or person, tell them apart with the cluster setting \
-                ssl.principal.mapping.rules; DEFAULT makes each subject a user of its own";
+                ssl.principal.mapping.rules; DEFAULT makes each subject a user of its own, so first repeat the \
+                allow and deny rules of all common names for their subjects";
     let findings = shared.into_iter().map(|(user, subjects)| {
         let (user, subjects) = (escaped(user), subjects.join("; "));
         let message =

@@ -311,8 +311,8 @@ impl Access {
         }
         if cluster.access().rules.iter().any(|rule| rule.permission == Permission::Deny && rule.user.is_group())
         {
-            let message = "the issuer has left the user's groups out of the login token, and a deny rule names a group: \
-                           let it list only the groups that are assigned to this application";
+            let message = "the issuer has left the user's groups out of the login token, or they are no list of names, and a \
+                           deny rule names a group: let it list the names of the groups that are assigned to this application";
             return Err(BrokerError::new(ErrorCode::Unauthenticated, message));
         }
         Ok(Vec::new())

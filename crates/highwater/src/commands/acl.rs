@@ -8,7 +8,11 @@ use highwater_cli::examples;
 use highwater_cli::output::{Table, escaped, print_json, print_text, say};
 use highwater_client::Client;
 use highwater_client::v1::{AccessOperation, AccessRule, ResourceKind};
+use highwater_tls::Subject;
 use serde_json::json;
+
+pub(crate) const MISPRINTED_SUBJECT: &str = "this fits no certificate; write its subject as Kafka does, such as \
+    CN=bob,O=Shop; if the cluster denies anything to that certificate, the error has the right spelling";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclCommand {
@@ -95,9 +99,8 @@ pub(crate) async fn run(command: AclCommand, client: &Client, format: OutputForm
                     "warning: a deny rule for the cluster has no effect on nodes with `insecure` or without certificates",
                 );
             }
-            if is_misprinted_subject(&args.user) {
-                say("warning: this fits no certificate; write its subject as \
-                     `openssl x509 -noout -subject -nameopt RFC2253,-esc_msb` prints it, such as CN=bob,O=Shop");
+            if let Some(reason) = misspelling(&args.user) {
+                say(&format!("warning: {reason}"));
             }
             (rule, "added")
         }
@@ -116,10 +119,17 @@ pub(crate) async fn run(command: AclCommand, client: &Client, format: OutputForm
     }
 }
 
-/// Recognizes the forms in which openssl and keytool print a subject by default.
-fn is_misprinted_subject(user: &str) -> bool {
-    let has_space_after_comma = user.replace("\\,", "").contains(", ");
-    user.contains('=') && (user.starts_with('/') || user.contains(" = ") || has_space_after_comma)
+/// Says why a rule would miss those for whom it is meant.
+fn misspelling(user: &str) -> Option<&'static str> {
+    match user.split_once(':') {
+        Some(("Group", "*")) => Some("this fits only a group with the name *; write * alone for everyone"),
+        Some(("Group", _)) => None,
+        Some(("user" | "group", _)) => {
+            Some("this names no user or group; write User: and Group: with a capital")
+        }
+        Some(("User", user)) => Subject::is_misprinted(user).then_some(MISPRINTED_SUBJECT),
+        _ => Subject::is_misprinted(user).then_some(MISPRINTED_SUBJECT),
+    }
 }
 
 fn list(rules: &[AccessRule], format: OutputFormat) -> Result<(), CliError> {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use highwater_controller::{ConfigChange, MetadataCommand, SettingsRecords, SettingsScope};
 use highwater_types::ErrorCode;
 use highwater_types::dynamic_settings::{
-    CLEANER_MEMORY, CLEANER_RATE, CLUSTER_SETTINGS, REPLICATION_THROTTLES, TRANSACTION_TIMEOUT_MAX,
-    needs_bucket, node_setting,
+    CLEANER_MEMORY, CLEANER_RATE, CLUSTER_SETTINGS, REPLICATION_THROTTLES, SUBJECT_MAPPING,
+    TRANSACTION_TIMEOUT_MAX, needs_bucket, node_setting,
 };
 use highwater_types::topic_config::{ConfigEntry, ConfigSource};
 use highwater_types::{ConfigOverrides, Gather as _};
@@ -72,7 +72,12 @@ impl Cluster {
             .chain(&[CLEANER_MEMORY, CLEANER_RATE, TRANSACTION_TIMEOUT_MAX])
             .map(|setting| ConfigEntry {
                 setting,
-                value: setting.default.to_owned(),
+                // During an upgrade, another mapping applies than the default.
+                value: if setting.name == SUBJECT_MAPPING {
+                    self.subject_mapping()
+                } else {
+                    setting.default.to_owned()
+                },
                 source: ConfigSource::Default,
             });
         let changed = settings.get(&SettingsScope::Cluster).iter().filter_map(|(name, value)| {

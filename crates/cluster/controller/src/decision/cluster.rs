@@ -79,7 +79,7 @@ pub(super) fn raise(
         return Err(MetadataError::NodesTooOld { level, nodes });
     }
     let raised = ClusterRecord { feature_level: level, ..cluster.clone() };
-    // Only an upgraded cluster stores a mapping, so that resetting the settings never gives a certificate more rights.
+    // Only an upgraded cluster stores a mapping, so that no reset of the settings can bring `LEGACY` back.
     let gains_identities = current < FeatureLevel::IDENTITIES && level >= FeatureLevel::IDENTITIES;
     let mapping = gains_identities.then(|| settings::replace(image.settings().with_legacy_mapping()));
     let (effects, changes) =

@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_access::{ADMIN, ADMIN_SUBJECT, SubjectMapping};
 use highwater_broker::SharedUser;
 use highwater_tls::Subject;
+use highwater_types::dynamic_settings::SUBJECT_MAPPING;
 use parking_lot::{Mutex, MutexGuard};
+
+use super::AUDIT;
 
 /// Bounds the memory. Further users are served, but not compared.
 const COMPARED_USERS_MAX: usize = 10_000;
@@ -27,7 +30,10 @@ struct Mapped {
 impl CertifiedUsers {
     pub(super) fn user_of(&self, subject: &Subject, rules: &str) -> Option<String> {
         let mut mapped = self.under(rules);
-        let user = mapped.mapping.user_of(&subject.name, &subject.common_names)?;
+        let Some(user) = mapped.mapping.user_of(&subject.name, &subject.common_names) else {
+            tracing::info!(target: AUDIT, subject = subject.name, "no rule of {SUBJECT_MAPPING} fits the certificate");
+            return None;
+        };
         if user.is_common_name
             && (mapped.subjects.len() < COMPARED_USERS_MAX || mapped.subjects.contains_key(&user.name))
         {

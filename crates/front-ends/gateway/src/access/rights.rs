@@ -13,6 +13,7 @@ use highwater_access::{
 };
 use highwater_broker::{AccessRecords, Broker, BrokerError};
 use highwater_types::dynamic_settings::SUPER_USERS;
+use highwater_types::wording::name_list;
 use highwater_types::{ErrorCode, TimestampMs};
 use parking_lot::{Mutex, RwLock};
 
@@ -23,6 +24,8 @@ use super::{AUDIT, admits_account};
 
 /// Half of what the headers of a call may have. Of more groups, another node gets only those that matter now.
 const FORWARDED_GROUPS_BYTES_MAX: usize = 8 << 10;
+/// Keeps an error short.
+const NAMED_GROUPS_MAX: usize = 10;
 
 /// The rights of one client. Clones are cheap.
 #[derive(Clone)]
@@ -290,7 +293,18 @@ impl Rights {
     }
 
     pub(super) fn denial(&self, kind: ResourceKind, what: &dyn fmt::Display) -> BrokerError {
-        let message = format!("user {} has no right to {what}", self.claimed_user().unwrap_or(ANONYMOUS));
+        let (user, Affiliation { subject, groups }) =
+            (self.claimed_user().unwrap_or(ANONYMOUS), self.affiliation());
+        // A rule only applies if it spells these as the node does.
+        let further_names =
+            match subject.filter(|subject| subject != user && subject.strip_prefix("CN=") != Some(user)) {
+                Some(subject) => format!("; its certificate has the subject {subject}"),
+                None if groups.is_empty() => String::new(),
+                None => {
+                    format!("; its token has the groups {}", name_list(&groups, groups.len(), NAMED_GROUPS_MAX))
+                }
+            };
+        let message = format!("user {user} has no right to {what}{further_names}");
         BrokerError { denied: Some(kind), ..BrokerError::new(ErrorCode::AccessDenied, message) }
     }
 

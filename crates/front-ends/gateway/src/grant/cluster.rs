@@ -12,7 +12,7 @@ use highwater_broker::{
     ReassignmentProgress, RemoveNode, SettingChanges, SettingsRecords, SettingsScope, StopProgress,
     TopicDescription, TopicRef,
 };
-use highwater_types::dynamic_settings::{IDENTITY_SETTINGS, SUBJECT_MAPPING, SUPER_USERS};
+use highwater_types::dynamic_settings::{GROUPS_CLAIM, IDENTITY_SETTINGS, SUBJECT_MAPPING, SUPER_USERS};
 use highwater_types::topic_config::ConfigEntry;
 use highwater_types::{ErrorCode, Incarnation, NodeId, PartitionIndex, TimestampMs, TopicName};
 use tokio::task::spawn_blocking;
@@ -167,6 +167,9 @@ fn check_identity_setting(name: &str, value: &str) -> Result<(), String> {
     match name {
         _ if IDENTITY_SETTINGS.contains(&name) && value.len() > IDENTITY_SETTING_BYTES_MAX => {
             Err(format!("it has more than {IDENTITY_SETTING_BYTES_MAX} bytes"))
+        }
+        GROUPS_CLAIM if value.starts_with('$') => {
+            Err("it is no JSONPath: write names with dots between them, such as realm_access.roles".to_owned())
         }
         SUBJECT_MAPPING => value.parse::<SubjectMapping>().map(drop),
         SUPER_USERS => check_administrators(value),

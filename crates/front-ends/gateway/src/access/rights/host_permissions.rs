@@ -100,6 +100,7 @@ impl HostPermissions<'_> {
     /// Like [`Rights::is_denied`], without another look at the metadata.
     pub fn is_denied(&self, operation: Operation, topic: &str) -> bool {
         self.records.rules.denies(self.user.clone(), self.limited.host, operation, Resource::topic(topic))
+            && !self.limited.is_administrator()
     }
 
     /// Returns whether a rule denies the client anything on any topic.
