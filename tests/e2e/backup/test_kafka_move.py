@@ -1,9 +1,11 @@
 """`kafka move`, with another Highwater in Kafka's place. `tests/kafka/tools move` has the real one."""
 
 import json
+import re
 
 import pytest
 from confluent_kafka import TopicPartition
+from harness import Cluster, wait_for
 
 from backup.clients import consumer, producer, read, read_with_kafka, write
 
@@ -66,7 +68,8 @@ def test_records_keep_their_offsets_and_a_group_goes_on_where_it_was(directory, 
         assert problem in nodes.attempt(move(kafka, directory, step)).stderr
 
 
-def test_a_topic_starts_over_if_it_was_created_again_or_a_tombstone_may_be_gone(directory, start):
+@pytest.mark.parametrize("later_lifetime_ms", [0, 86_400_000])
+def test_a_topic_starts_over_if_it_was_created_again_or_a_tombstone_may_be_gone(directory, start, later_lifetime_ms):
     kafka, nodes = start(""), start(directory.url)
     kafka.create_topic("orders", 1)
     kafka.run("topic create table --partitions 1 --config cleanup.policy=compact --config delete.retention.ms=0")
@@ -79,6 +82,7 @@ def test_a_topic_starts_over_if_it_was_created_again_or_a_tombstone_may_be_gone(
     assert "orders-0: offset 0 differs" in nodes.attempt(move(kafka, directory, "--verify")).stderr
     kafka.run("produce table --format json", input='{"key":"gone","value":null}\n{"key":"kept","value":"z"}\n')
     kafka.run("topic compact table")
+    kafka.run(f"topic alter table --set delete.retention.ms={later_lifetime_ms}")
     nodes.run(move(kafka, directory, "--finish"))
     assert read(nodes, "orders") == ["second", "life"] and ("gone", "x") not in nodes.records("table")
 
@@ -94,8 +98,65 @@ def test_what_cannot_move_is_named_before_anything_changes(directory, start, tmp
         assert refused.returncode == 1 and "already has a topic taken" in refused.stderr and "deny rule of User:admin" in refused.stderr
     assert "would also open own" in nodes.attempt(move(kafka, directory, "--dry-run")).stderr
     assert nodes.json("acl list") == []
+    assert "no topic that matches 'ordres'" in nodes.attempt(move(kafka, directory, "--dry-run --topics ordres,taken")).stderr
     (tmp_path / "elsewhere").mkdir()
     elsewhere = f"kafka move --from {kafka.address('kafka')} --bucket {(tmp_path / 'elsewhere').as_uri()}"
+    assert "a pass fails unless" in nodes.attempt(elsewhere, "--dry-run").stderr
     assert "must be their storage.url" in nodes.attempt(elsewhere).stderr
     nodes.run(move(kafka, directory, "--finish --topics orders --skip-rules"))
     assert read(nodes, "orders") == [] and nodes.json("acl list") == []
+
+
+def test_a_dry_run_names_a_topic_that_kafkas_user_may_not_read(directory, start):
+    kafka, nodes = start(""), start(directory.url)
+    kafka.create_topic("payroll", 1)
+    write(kafka, "payroll", ["secret"])
+    kafka.run("acl add * read --topic payroll --deny")
+    refused = nodes.attempt(move(kafka, directory, "--dry-run"))
+    assert refused.returncode == 1 and "refuses to read payroll-0 at offset 0: its user needs Read" in refused.stderr
+
+
+def test_no_rule_moves_to_a_cluster_whose_upgrade_is_unfinished(directory, start, tmp_path):
+    kafka = start("")
+    kafka.create_topic("orders", 1)
+    kafka.run("acl add Group:interns write --topic orders --deny")
+    with Cluster(tmp_path / "held", 1, {"storage.url": directory.url, "cluster.feature_level_max": 19}) as held:
+        assert "finish the upgrade" in held.attempt(move(kafka, directory, "--finish")).stderr
+        assert re.search(r"ssl.principal.mapping.rules +LEGACY", held.run("cluster settings"))
+
+
+def test_a_consumer_that_has_not_committed_yet_holds_up_the_finish(directory, start):
+    kafka, nodes = start(""), start(directory.url)
+    for topic in ["orders", "other"]:
+        kafka.create_topic(topic, 1)
+    write(kafka, "orders", ["first"])
+    member = consumer(kafka, group_id="billing", enable_auto_commit=False)
+    member.subscribe(["orders"])
+    wait_for("it has joined", lambda: member.poll(0.1) is not None)
+    assert "the group billing has members: stop them" in nodes.attempt(move(kafka, directory, "--finish")).stderr
+    assert "billing has members, but no offsets" in nodes.json(move(kafka, directory, "--finish --topics other"))["warnings"][0]
+    member.close()
+    nodes.run(move(kafka, directory, "--finish"))
+
+
+def test_a_later_finish_undoes_nothing_in_highwater_and_opens_no_topic_with_a_revoked_rule(directory, start):
+    kafka, nodes = start(""), start(directory.url)
+    for topic in ["orders", "payroll"]:
+        kafka.create_topic(topic, 1)
+    write(kafka, "orders", range(9))
+    commit(kafka, "orders", 8)
+    for command in ["acl add ada read --topic *", "acl add bob read --topic pay*", "quota set shop --produce 1MiB"]:
+        kafka.run(command)
+    nodes.run(move(kafka, directory, "--finish --topics orders"))
+
+    nodes.run("acl remove ada read --topic *")
+    nodes.run("quota set shop --produce 2MiB")
+    commit(nodes, "orders", 3)
+    quotas = nodes.json("quota list")
+    # This keeps stray producers away from the old topic.
+    kafka.run("acl add * write --topic orders --deny")
+    kafka.run("acl remove bob read --topic pay*")
+    assert "it would open payroll" in nodes.attempt(move(kafka, directory, "--finish")).stderr
+    nodes.run("acl remove bob read --topic pay*")
+    nodes.run(move(kafka, directory, "--finish"))
+    assert (nodes.json("acl list"), nodes.json("quota list"), nodes.committed_offsets("billing")[0][0]) == ([], quotas, 3)

@@ -107,6 +107,7 @@ def mirror_settings(kafka: str, highwater: str) -> dict[str, object]:
         "emit.heartbeats.enabled": "false",
         "kafka.consumer.isolation.level": "read_committed",
         "sync.topic.acls.enabled": "false",
+        "highwater.producer.max.request.size": 16 << 20,
         "refresh.topics.interval.seconds": 5,
         "refresh.groups.interval.seconds": 5,
         "emit.checkpoints.interval.seconds": 2,

@@ -2,12 +2,14 @@
 //!
 //! An allow rule that cannot move is left out with a warning. A deny rule that cannot move stops all rules.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use highwater_access::{ADMIN, AddressRange, RuleUser};
 use highwater_client::Admin;
 use highwater_client::v1::{AccessOperation as Operation, AccessRule, ResourceKind};
+use highwater_controller::FeatureLevel;
 use highwater_kafka_wire::Api;
+use highwater_kafka_wire::acl_codes::{ALLOW, ANY, PREFIXED, resource_types};
 use highwater_kafka_wire::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
@@ -18,21 +20,19 @@ use highwater_types::dynamic_settings::SUBJECT_MAPPING;
 use highwater_types::limits::ACCESS_NAME_BYTES_MAX;
 
 use crate::error::check;
+use crate::handover::Handover;
 use crate::kafka::Kafka;
 use crate::{MoveError, settings};
 
 const ALL: &str = "*";
 /// Kafka's numbers.
-const ANY: i8 = 1;
-const ALLOW: i8 = 3;
-const PREFIXED: i8 = 4;
 const SECURITY_DISABLED: i16 = 54;
-const KINDS: [(i8, ResourceKind); 4] = [
-    (2, ResourceKind::Topic),
-    (3, ResourceKind::Group),
-    (4, ResourceKind::Cluster),
-    (5, ResourceKind::TransactionalId),
-];
+const KINDS: [(i8, ResourceKind); 4] = resource_types(
+    ResourceKind::Topic,
+    ResourceKind::Group,
+    ResourceKind::Cluster,
+    ResourceKind::TransactionalId,
+);
 const OPERATIONS: [(i8, Operation); 11] = [
     (2, Operation::All),
     (3, Operation::Read),
@@ -79,10 +79,43 @@ impl AccessRules {
             resource.acls.iter().for_each(|acl| rules.add(resource, acl, foreign));
         }
         rules.all.sort_by_key(|rule| !rule.deny);
+        // The rules for several operations give the same text.
+        rules.warnings.sort_unstable();
+        rules.warnings.dedup();
         if !rules.all.is_empty() {
             rules.compare_logins(kafka, admin).await?;
         }
         Ok(rules)
+    }
+
+    /// Finds the allow rules that an earlier run has added, that Kafka no longer has, and that would open one of `topics`.
+    pub(crate) async fn refuse_revoked(
+        &mut self,
+        admin: &Admin,
+        handover: &Handover,
+        topics: &[&String],
+    ) -> Result<(), MoveError> {
+        let (current, mut present) =
+            (self.all.iter().collect::<HashSet<_>>(), admin.list_access_rules().await?);
+        present.retain(|rule| !rule.deny && rule.resource() == ResourceKind::Topic);
+        for rule in present.iter().filter(|rule| handover.rules.contains(*rule) && !current.contains(rule)) {
+            if let Some(topic) = topics.iter().find(|topic| covers(&rule.name, rule.prefix, topic)) {
+                let AccessRule { user, name, .. } = rule;
+                self.problems.push(format!(
+                    "Kafka has lost an allow rule of {user} for {name} since it was moved, and it would open {topic}: remove it \
+                     with `highwater acl remove`"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Leaves out what is Highwater's own matter by now: the rules that have moved, and all for a topic that has.
+    pub(crate) fn omit(&mut self, handover: &Handover) {
+        self.all.retain(|rule| {
+            let is_for_one_topic = rule.resource() == ResourceKind::Topic && !rule.prefix;
+            !(handover.rules.contains(rule) || (is_for_one_topic && handover.topics.contains(&rule.name)))
+        });
     }
 
     /// A run that is killed in between has added no allow rule without all deny rules.
@@ -110,11 +143,13 @@ impl AccessRules {
             None => String::new(),
         };
         let (prefix, host) = (resource.pattern_type == PREFIXED, acl.host.parse::<AddressRange>());
-        let covers =
-            |topic: &&&String| if prefix { topic.starts_with(name) } else { name == ALL || **topic == name };
         let is_name =
             |name: &str| (1..=ACCESS_NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control);
-        let reason = match foreign.iter().find(covers).filter(|_| !deny && kind == ResourceKind::Topic) {
+        let reason = match foreign
+            .iter()
+            .find(|topic| covers(name, prefix, topic))
+            .filter(|_| !deny && kind == ResourceKind::Topic)
+        {
             _ if user.is_empty() => "only User: and Group: exist".to_owned(),
             _ if user == ADMIN => {
                 format!("no rule applies to Highwater's {ADMIN}, so give that user another name")
@@ -124,7 +159,9 @@ impl AccessRules {
             }
             _ if acl.host != ALL && host.is_err() => format!("{} is no address or range", acl.host),
             _ if kind == ResourceKind::Cluster && prefix => "the cluster has no prefixes".to_owned(),
-            Some(topic) => format!("it would also open {topic}, which only Highwater has"),
+            Some(topic) => format!(
+                "it would also open {topic}, which only Highwater has; delete that, or add the rule yourself"
+            ),
             None => {
                 let name = if kind == ResourceKind::Cluster { ALL.to_owned() } else { name.clone() };
                 let (host, operation, resource) =
@@ -138,19 +175,23 @@ impl AccessRules {
 
     /// A rule only means the same if its name stands for the same clients.
     async fn compare_logins(&mut self, kafka: &Kafka, admin: &Admin) -> Result<(), MoveError> {
-        let own = admin.cluster_settings().await?.into_iter().find(|setting| setting.name == SUBJECT_MAPPING);
-        let Some(own) = own.map(|setting| setting.value) else {
-            self.problems
-                .push("rules for subjects and groups need this version on Highwater's nodes".to_owned());
+        let (status, settings) = (admin.cluster_status().await?, admin.cluster_settings().await?);
+        // A node of an earlier version would ignore a deny rule for a subject or a group.
+        let is_upgraded = status.feature_level >= FeatureLevel::IDENTITIES.0;
+        let Some(own) = settings.into_iter().find(|setting| is_upgraded && setting.name == SUBJECT_MAPPING)
+        else {
+            self.problems.push(
+                "access rules need this version on all of Highwater's nodes: finish the upgrade".to_owned(),
+            );
             return Ok(());
         };
-        self.problems.extend(other_mapping(&settings::of_a_broker(kafka).await?, &own));
+        self.problems.extend(other_mapping(&settings::of_a_broker(kafka).await?, &own.value));
         if self.all.iter().any(|rule| RuleUser::Named(rule.user.clone()).is_group()) {
             self.warnings
                 .push("rules for Group: apply only to logins with a token that lists the group".to_owned());
         }
-        let nodes = admin.cluster_status().await?.nodes;
-        if nodes
+        if status
+            .nodes
             .iter()
             .filter_map(|node| node.report.as_ref())
             .any(|report| report.certificate_valid_for_ms.is_none())
@@ -162,6 +203,10 @@ impl AccessRules {
             .push("Kafka does not show its super.users: set them with `highwater cluster set`".to_owned());
         Ok(())
     }
+}
+
+fn covers(name: &str, is_prefix: bool, topic: &str) -> bool {
+    if is_prefix { topic.starts_with(name) } else { name == ALL || name == topic }
 }
 
 /// Says what to do if Kafka accepts certificates, and makes other users of them than Highwater's rules do.
@@ -178,12 +223,19 @@ fn other_mapping(broker: &BTreeMap<String, Option<String>>, own: &str) -> Option
 
 /// Returns a warning if Kafka has users with a password that Highwater lacks. Kafka shows no hash.
 pub(crate) async fn users_without_password(kafka: &Kafka, admin: &Admin) -> Result<Option<String>, MoveError> {
-    let request = DescribeUserScramCredentialsRequest { users: None };
+    // Null also means all users, but Kafka then never answers a user who lacks the right.
+    let request = DescribeUserScramCredentialsRequest { users: Some(Vec::new()) };
     let answer: DescribeUserScramCredentialsResponse =
         match kafka.call_any(Api::DescribeUserScramCredentials, &request).await {
             Err(MoveError::TooOld { .. }) => return Ok(None),
             answer => answer?,
         };
+    if let Err(error) = check(answer.error_code, || "list their users".to_owned()) {
+        // Without the same right, Kafka lists fewer groups, and reports no error.
+        return Ok(Some(format!(
+            "passwords cannot move, nor can the groups that Kafka's user may not describe. {error}"
+        )));
+    }
     let known: BTreeSet<_> = admin.list_users().await?.into_iter().collect();
     let mut users: Vec<_> =
         answer.results.into_iter().map(|it| it.user).filter(|user| !known.contains(user)).collect();

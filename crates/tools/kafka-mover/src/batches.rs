@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use bytes::{Bytes, BytesMut};
 use highwater_kafka_wire::messages::fetch::AbortedTransaction;
 use highwater_records::{Batch, BatchHeader, RecordsError, field, split_compacted_batches};
+use highwater_types::limits::BATCH_BYTES_MAX;
 use highwater_types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 
 /// No epoch of Kafka enters, because the restored partition has its own.
@@ -90,6 +91,9 @@ fn check(raw: &[u8]) -> Result<(), RecordsError> {
         Some(magic) if magic != 2 => Err(RecordsError::UnsupportedMagic { magic }),
         _ if raw.len() < BatchHeader::LEN => {
             Err(RecordsError::HeaderTruncated { available: raw.len(), needed: BatchHeader::LEN })
+        }
+        _ if raw.len() > BATCH_BYTES_MAX => {
+            Err(RecordsError::BatchTooLarge { bytes: raw.len(), max: BATCH_BYTES_MAX })
         }
         _ => {
             let (stated, computed) =

@@ -94,6 +94,10 @@ impl Connection {
         };
         let length = match within(SILENCE_MAX, begin).await {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Err(closed()),
+            // With TLS 1.3, a server judges the client's certificate only after the handshake.
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                return Err(advised(&error, "does it need --certificate, and trust the authority of that?"));
+            }
             length => length? as usize,
         };
         if length > RESPONSE_BYTES_MAX {
@@ -147,9 +151,19 @@ async fn connect(source: &Source, address: &str) -> io::Result<Box<dyn Socket>> 
     socket.set_nodelay(true)?;
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     Ok(match &source.tls {
-        Some(tls) => Box::new(tls.connect(socket, host).await?),
+        Some(tls) => {
+            let connected = tls.connect(socket, host).await;
+            Box::new(
+                connected
+                    .map_err(|error| advised(&error, "does this port use TLS, and is --ca its authority?"))?,
+            )
+        }
         None => Box::new(socket),
     })
+}
+
+fn advised(error: &io::Error, advice: &str) -> io::Error {
+    io::Error::new(error.kind(), format!("{error}; {advice}"))
 }
 
 async fn within<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {

@@ -24,7 +24,7 @@ const WRITTEN_LATE: &str = "Kafka has got records that Highwater lacks; unless H
 
 impl Mover {
     pub(crate) async fn finish(&self, situation: &Situation<'_>, report: &mut Report) -> Result<(), MoveError> {
-        let (belongings, admin) = (self.belongings(situation, report).await?, self.client.admin());
+        let (mut belongings, admin) = (self.belongings(situation, report).await?, self.client.admin());
         MoveError::refuse(
             "nothing has moved",
             [situation.taken_names(), belongings.rules.problems.clone()].concat(),
@@ -39,9 +39,16 @@ impl Mover {
         self.require_same_ends(situation).await?;
 
         self.activity.replace("adding rules and quotas".to_owned());
+        // A topic that was deleted in Highwater moves anew, also if this run dies after its restore.
+        let (mut handover, archive) = (situation.handover.clone(), &situation.folder.archive);
+        handover.topics.retain(|name| situation.has_moved(name));
+        if handover != situation.handover {
+            handover.save(archive).await?;
+        }
+        belongings.rules.omit(&handover);
         belongings.rules.apply(&admin).await?;
-        for quota in belongings.quotas {
-            admin.set_quota(quota).await?;
+        for quota in belongings.quotas.iter().filter(|quota| !handover.quotas.contains(*quota)) {
+            admin.set_quota(quota.clone()).await?;
         }
         self.activity.replace("restoring the topics".to_owned());
         let names = stream::iter(situation.survey.topics.keys()).map(Ok);
@@ -52,9 +59,14 @@ impl Mover {
         MoveError::refuse(STILL_IN_USE, groups.activity().collect())?;
         stream::iter(&groups.all)
             .map(Ok)
-            .try_for_each_concurrent(CONCURRENT_GROUPS, |group| group.commit(&admin))
+            .try_for_each_concurrent(CONCURRENT_GROUPS, |group| group.commit(&admin, &handover))
             .await?;
-        self.require_same_ends(situation).await
+        self.require_same_ends(situation).await?;
+
+        handover.topics.extend(situation.survey.topics.keys().cloned());
+        handover.rules.extend(&belongings.rules.all);
+        handover.quotas.extend(&belongings.quotas);
+        handover.save(archive).await
     }
 
     /// Looks at Kafka once more (M1). A topic that has been restored is not copied again.

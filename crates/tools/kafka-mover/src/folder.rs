@@ -3,6 +3,7 @@
 //! ```text
 //! {id}/points/{name}.point       what a restore needs
 //! {id}/progress/{name}.json      what the next pass needs too; written first
+//! {id}/progress/handover.json    what `--finish` has completed
 //! ```
 //!
 //! Nothing is ever deleted, because a restored topic may still read from there.

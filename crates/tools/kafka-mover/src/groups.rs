@@ -9,6 +9,7 @@ use highwater_types::{Offset, PartitionIndex};
 
 use crate::MoveError;
 use crate::error::check;
+use crate::handover::Handover;
 use crate::kafka::Kafka;
 use crate::survey::Survey;
 
@@ -16,10 +17,12 @@ use crate::survey::Survey;
 pub(crate) const CONCURRENT_GROUPS: usize = 16;
 /// The states of a group without members.
 const IDLE: [&str; 2] = ["Empty", "Dead"];
+/// The protocol types of groups that read topics. The workers of Connect or of a registry only share their tasks.
+const CONSUMERS: [&str; 2] = ["consumer", "streams"];
 
 #[derive(Default)]
 pub(crate) struct Groups {
-    /// Those with offsets in a topic that moves.
+    /// Those that read a topic that moves.
     pub(crate) all: Vec<Group>,
     pub(crate) warnings: Vec<String>,
 }
@@ -29,6 +32,8 @@ pub(crate) struct Group {
     /// Without Kafka's epochs, with which consumers would stall or start again (M4).
     offsets: Vec<OffsetCommit>,
     has_members: bool,
+    /// Whether it has consumers, but no offset in any topic. Any topic could be theirs.
+    has_unknown_topics: bool,
     /// Whether an open transaction has offsets of it.
     is_unstable: bool,
 }
@@ -53,7 +58,13 @@ impl Groups {
         }
         let reads = stream::iter(listed).map(|(broker, group)| Group::read(kafka, broker, group, survey));
         groups.all = reads.buffered(CONCURRENT_GROUPS).try_collect().await?;
-        groups.all.retain(|group| !group.offsets.is_empty() || group.is_unstable);
+        let unknown = groups.all.iter().filter(|group| group.has_unknown_topics && survey.is_partial);
+        groups.warnings.extend(unknown.map(|Group { name, .. }| {
+            format!("the group {name} has members, but no offsets: stop them before --finish if they read one of these topics")
+        }));
+        groups.all.retain(|group| {
+            !group.offsets.is_empty() || group.is_unstable || (group.has_unknown_topics && !survey.is_partial)
+        });
         Ok(groups)
     }
 
@@ -90,6 +101,8 @@ impl Group {
         let answer: OffsetFetchResponse = kafka.call(coordinator, Api::OffsetFetch, &request).await?;
         let what = || format!("list the offsets of the group {name}");
         check(answer.error_code, what)?;
+        let has_unknown_topics =
+            has_members && answer.topics.is_empty() && CONSUMERS.contains(&listed.protocol_type.as_str());
         let (mut offsets, mut is_unstable) = (Vec::new(), false);
         for topic in answer.topics {
             let Some(moving) = survey.topics.get(&topic.name) else { continue };
@@ -112,7 +125,7 @@ impl Group {
                 offsets.push(OffsetCommit { metadata: committed.metadata.unwrap_or_default(), ..commit });
             }
         }
-        Ok(Self { name, offsets, has_members, is_unstable })
+        Ok(Self { name, offsets, has_members, has_unknown_topics, is_unstable })
     }
 
     /// Returns the offsets in the `moved` topics that Highwater has not reached. A group that runs there never goes back.
@@ -134,8 +147,8 @@ impl Group {
         Ok(offsets)
     }
 
-    pub(crate) async fn commit(&self, admin: &Admin) -> Result<(), MoveError> {
-        let missing = self.missing(admin, |_| true).await?;
+    pub(crate) async fn commit(&self, admin: &Admin, handover: &Handover) -> Result<(), MoveError> {
+        let missing = self.missing(admin, |topic| !handover.topics.contains(topic)).await?;
         if !missing.is_empty() {
             admin.commit_offsets(&self.name, &missing).await?.into_iter().collect::<Result<(), _>>()?;
         }

@@ -1,5 +1,5 @@
 //! `highwater kafka move`: writes Kafka's topics as objects and a restore point, which the cluster then restores.
-//! `docs/internals/moving.md` has the rules M1 to M7.
+//! `docs/internals/moving.md` has the rules M1 to M8.
 //!
 //! ```text
 //! Kafka ─▶ survey ─▶ fetch ─▶ batches ─▶ objects + point ─▶ restore ─▶ groups' offsets
@@ -19,6 +19,7 @@ mod fetch;
 mod finish;
 mod folder;
 mod groups;
+mod handover;
 mod kafka;
 mod mover;
 mod pass;
@@ -26,6 +27,7 @@ mod quotas;
 mod settings;
 mod source;
 mod survey;
+mod topic_choice;
 mod verify;
 
 pub use batches::converts;

@@ -5,20 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use highwater_archive::Bucket;
 use highwater_client::{Client, v1};
 use highwater_types::topic_name::collision_key;
 use highwater_types::wording::{bytes, counted, name_list};
-use regex::Regex;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use crate::access_rules::{AccessRules, users_without_password};
 use crate::folder::Folder;
 use crate::groups::Groups;
+use crate::handover::Handover;
 use crate::kafka::Kafka;
-use crate::pass::Pass;
+use crate::pass::{CONCURRENT_PARTITIONS, Pass};
 use crate::survey::{Partition, Survey};
+use crate::topic_choice::TopicChoice;
 use crate::{MoveError, Source, quotas};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -44,7 +46,7 @@ pub enum Step {
 pub struct Mover {
     pub(crate) kafka: Kafka,
     pub(crate) client: Client,
-    pub(crate) wanted: Regex,
+    pub(crate) wanted: TopicChoice,
     bucket: Arc<dyn Bucket>,
     skips_rules: bool,
     /// Outlives an attempt, so that the next one goes on even if the bucket has failed.
@@ -97,6 +99,7 @@ pub(crate) struct Situation<'a> {
     pub(crate) folder: &'a Folder,
     /// Highwater's topics.
     existing: BTreeSet<String>,
+    pub(crate) handover: Handover,
 }
 
 /// All that moves beside the topics.
@@ -118,10 +121,7 @@ impl Mover {
         topics: &str,
         skips_rules: bool,
     ) -> Result<Self, MoveError> {
-        // No name has a comma, and MirrorMaker's lists have some.
-        let choices: Vec<_> = topics.split(',').map(str::trim).collect();
-        let topics = if topics.contains('{') { topics.to_owned() } else { choices.join("|") };
-        let wanted = Regex::new(&topics).and_then(|_| Regex::new(&format!("^(?:{topics})$")))?;
+        let wanted = TopicChoice::parse(topics)?;
         let (folder, copied_bytes, goal, activity) = Default::default();
         Ok(Self {
             kafka: Kafka::new(source),
@@ -182,6 +182,9 @@ impl Mover {
         self.activity.replace("reading Kafka's topics".to_owned());
         let situation = self.situation().await?;
         let mut report = Report { warnings: situation.warnings(), ..Report::default() };
+        report.warnings.extend(self.wanted.unmatched(&situation.survey.all_names).map(|choice| {
+            format!("Kafka has no topic that matches '{choice}' of --topics, or its user may not describe it")
+        }));
         match step {
             Step::DryRun => {
                 self.pass_of(&situation, &situation.unmoved()).reconcile().await?;
@@ -189,6 +192,8 @@ impl Mover {
                     report.problems = problems;
                 }
                 report.problems.extend(situation.taken_names());
+                report.problems.extend(self.unreadable_topics(&situation).await?);
+                report.warnings.extend(self.other_bucket(situation.folder).await?);
                 let belongings = self.belongings(&situation, &mut report).await?;
                 report.problems.extend(belongings.rules.problems);
             }
@@ -215,7 +220,7 @@ impl Mover {
                 self.folder.get_or_init(|| opened)
             }
         };
-        Ok(Situation { survey, folder, existing })
+        Ok(Situation { survey, folder, existing, handover: Handover::load(&folder.archive).await? })
     }
 
     /// Finds a wrong bucket before hours of copying. Also fails if the nodes have none.
@@ -225,6 +230,29 @@ impl Mover {
             true => Err(MoveError::OtherBucket { bucket: folder.archive.address() }),
             false => Ok(()),
         }
+    }
+
+    /// Reads one batch of each topic. The survey needs no right to read, and looks at no record.
+    async fn unreadable_topics(&self, situation: &Situation<'_>) -> Result<Vec<String>, MoveError> {
+        let filled = situation.unmoved().into_iter().filter_map(|name| {
+            situation.survey.topics[name].partitions.iter().find(|it| it.start < it.stable_end)
+        });
+        let reads = stream::iter(filled).map(async |it| match it.fetch(&self.kafka, it.start, 1).await {
+            Err(error) if error.is_passing() => Err(error),
+            read => Ok(read.err().map(|error| error.to_string())),
+        });
+        let problems: Vec<_> = reads.buffered(CONCURRENT_PARTITIONS).try_collect().await?;
+        Ok(problems.into_iter().flatten().collect())
+    }
+
+    /// A dry run writes no point, so it can only compare addresses. One bucket may have several.
+    async fn other_bucket(&self, folder: &Folder) -> Result<Option<String>, MoveError> {
+        let (own, status) = (folder.archive.address(), self.client.admin().cluster_status().await?);
+        let theirs =
+            status.backup.map(|backup| backup.bucket).filter(|theirs| folder.is_new() && *theirs != own);
+        Ok(theirs.map(|theirs| {
+            format!("the nodes' storage.url is {theirs}: a pass fails unless they also see {own}")
+        }))
     }
 
     /// With [`Step::Finish`], its point is the final one.
@@ -240,8 +268,13 @@ impl Mover {
         let end_of =
             |name: &String| survey.topics[name].partitions.iter().map(|it| it.stable_end.0 as u64).sum();
         self.goal.replace(names.iter().map(|name| ((*name).clone(), end_of(name))).collect());
+        let bytes_before = self.copied_bytes.get();
         let copied = pass.copy().await;
         self.goal.take();
+        // On a full disk, each retry would otherwise leave another point.
+        if copied.is_err() && self.copied_bytes.get() == bytes_before {
+            return copied;
+        }
         let saved = folder.save(if copied.is_ok() && step == Step::Finish { &names } else { &[] }).await;
         copied.and(saved)
     }
@@ -272,6 +305,9 @@ impl Mover {
         } else {
             AccessRules::read(kafka, &admin, &foreign).await?
         };
+        if !self.skips_rules {
+            rules.refuse_revoked(&admin, &situation.handover, &situation.unmoved()).await?;
+        }
         if !rules.problems.is_empty() {
             rules.problems.push("to move the rest without any access rule, add --skip-rules".to_owned());
         }
@@ -298,12 +334,11 @@ impl Situation<'_> {
 
     pub(crate) fn taken_names(&self) -> Vec<String> {
         let existing: BTreeMap<_, _> = self.existing.iter().map(|name| (collision_key(name), name)).collect();
-        let taken = self.unmoved().into_iter().filter_map(|name| existing.get(&collision_key(name)));
-        taken
-            .map(|name| {
-                format!("Highwater already has a topic {name}: delete it, or leave it out with --topics")
-            })
-            .collect()
+        let problem = |name: &String| {
+            let taken = existing.get(&collision_key(name))?;
+            Some(format!("Highwater already has a topic {taken}: delete it, or leave {name} out with --topics"))
+        };
+        self.unmoved().into_iter().filter_map(problem).collect()
     }
 
     fn warnings(&self) -> Vec<String> {

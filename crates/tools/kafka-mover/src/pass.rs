@@ -14,6 +14,7 @@ use crate::copied_topic::{CopiedPartition, CopiedTopic, Cursor};
 use crate::fetch::LARGE_FETCH_BYTES;
 use crate::folder::{Folder, ids_of};
 use crate::kafka::Kafka;
+use crate::settings::tombstone_lifetime_ms;
 use crate::survey::{Partition, Survey, Topic};
 
 /// The last pass has little of each partition, and mostly waits for the bucket.
@@ -74,7 +75,9 @@ impl Pass<'_> {
         let mut topics = self.folder.topics.borrow_mut();
         let known = topics
             .remove(name)
-            .filter(|it| it.kafka_id == id.to_string() && it.partitions.len() <= partitions.len());
+            .filter(|it| it.kafka_id == id.to_string() && it.partitions.len() <= partitions.len())
+            // Under the former settings, a tombstone may have expired that the present ones would keep.
+            .filter(|it| tombstone_lifetime_ms(&it.settings) == tombstone_lifetime_ms(&settings.overrides));
         let mut copy = known.unwrap_or_else(|| CopiedTopic {
             id: TopicId::draw(&SystemRandom).0.to_string(),
             kafka_id: id.to_string(),
@@ -94,7 +97,7 @@ impl Pass<'_> {
         let (Cursor { next, epoch, .. }, complete_at_ms) =
             self.with(partition, |copy| (copy.cursor, copy.complete_at_ms));
         let (next, now) = (Offset(next), self.survey.began_at);
-        let lifetime_ms = self.survey.topics[&partition.topic].settings.tombstone_lifetime_ms();
+        let lifetime_ms = tombstone_lifetime_ms(&self.survey.topics[&partition.topic].settings.overrides);
         let may_lack_tombstone =
             next < partition.end && lifetime_ms.is_some_and(|ms| now.0 - complete_at_ms > ms);
         if next < partition.start

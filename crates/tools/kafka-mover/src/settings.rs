@@ -56,12 +56,12 @@ impl TopicSettings {
         }
         settings
     }
+}
 
-    /// Returns for how many milliseconds Kafka keeps a tombstone, or `None` if the topic is not compacted.
-    pub(crate) fn tombstone_lifetime_ms(&self) -> Option<i64> {
-        let value = |name| self.overrides.get(name).map(String::as_str).or(Some(Setting::named(name)?.default));
-        value("cleanup.policy")?.contains("compact").then(|| value("delete.retention.ms")?.parse().ok())?
-    }
+/// Returns for how many milliseconds Kafka keeps a tombstone, or `None` if the topic is not compacted.
+pub(crate) fn tombstone_lifetime_ms(overrides: &ConfigOverrides) -> Option<i64> {
+    let value = |name| overrides.get(name).map(String::as_str).or(Some(Setting::named(name)?.default));
+    value("cleanup.policy")?.contains("compact").then(|| value("delete.retention.ms")?.parse().ok())?
 }
 
 /// Returns them in the order of the names.

@@ -8,13 +8,13 @@ use highwater_kafka_wire::messages::list_offsets::{
 };
 use highwater_kafka_wire::messages::metadata::MetadataResponseTopic;
 use highwater_types::{Clock as _, Offset, SystemClock, TimestampMs};
-use regex::Regex;
 use uuid::Uuid;
 
 use crate::MoveError;
 use crate::error::check;
 use crate::kafka::Kafka;
 use crate::settings::{self, TopicSettings};
+use crate::topic_choice::TopicChoice;
 
 /// Confluent's registry keeps its schemas here. Only that program could read the topic.
 const REGISTRY_TOPIC: &str = "_schemas";
@@ -32,6 +32,8 @@ pub(crate) struct Survey {
     pub(crate) topics: BTreeMap<String, Topic>,
     /// The names of all that Kafka has.
     pub(crate) all_names: BTreeSet<String>,
+    /// Whether `--topics` leaves any out.
+    pub(crate) is_partial: bool,
     pub(crate) warnings: Vec<String>,
 }
 
@@ -57,14 +59,16 @@ pub(crate) struct Partition {
 
 impl Survey {
     /// Reads every start anew, also that of an idle partition (M6).
-    pub(crate) async fn take(kafka: &Kafka, wanted: &Regex) -> Result<Self, MoveError> {
+    pub(crate) async fn take(kafka: &Kafka, wanted: &TopicChoice) -> Result<Self, MoveError> {
         let (began_at, metadata) = (SystemClock.now(), kafka.metadata().await?);
         let (mut topics, mut all_names, mut warnings) = (BTreeMap::new(), BTreeSet::new(), Vec::new());
+        let mut is_partial = false;
         for topic in metadata.topics {
             let name = topic.name.clone().unwrap_or_default();
-            if name == REGISTRY_TOPIC && wanted.is_match(&name) {
+            is_partial |= !topic.is_internal && !wanted.includes(&name);
+            if name == REGISTRY_TOPIC && wanted.includes(&name) {
                 warnings.push(format!("{name} stays: `highwater schema import` moves a schema registry"));
-            } else if !topic.is_internal && wanted.is_match(&name) {
+            } else if !topic.is_internal && wanted.includes(&name) {
                 topics.insert(name.clone(), Topic::of(&name, topic)?);
             }
             all_names.insert(name);
@@ -73,7 +77,7 @@ impl Survey {
             return Err(MoveError::NoTopic);
         }
         let cluster_id = metadata.cluster_id.unwrap_or_default();
-        let mut survey = Self { cluster_id, began_at, topics, all_names, warnings };
+        let mut survey = Self { cluster_id, began_at, topics, all_names, is_partial, warnings };
         survey.ask(kafka, EARLIEST, READ_UNCOMMITTED, |partition| &mut partition.start).await?;
         survey.ask(kafka, LATEST, READ_UNCOMMITTED, |partition| &mut partition.end).await?;
         survey.ask(kafka, LATEST, READ_COMMITTED, |partition| &mut partition.stable_end).await?;

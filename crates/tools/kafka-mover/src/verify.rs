@@ -17,6 +17,7 @@ use highwater_types::{Offset, PartitionIndex};
 use crate::fetch::LARGE_FETCH_BYTES;
 use crate::kafka::Kafka;
 use crate::mover::Situation;
+use crate::settings::tombstone_lifetime_ms;
 use crate::survey::Partition;
 use crate::{MoveError, Mover, Report};
 
@@ -51,14 +52,21 @@ impl Mover {
         report.problems.extend(differences.into_iter().flatten());
         report.compared_records = compared.get();
         if !situation.survey.topics.keys().any(|name| situation.has_moved(name)) {
+            if !report.problems.is_empty() {
+                report.problems.push(format!(
+                    "run another pass; if a difference stays, delete the folder {} in the bucket, and copy again",
+                    situation.folder.archive.cluster()
+                ));
+            }
             return Ok(());
         }
         let admin = self.client.admin();
         for group in &belongings.groups.all {
             if !group.missing(&admin, |topic| situation.has_moved(topic)).await?.is_empty() {
-                report
-                    .problems
-                    .push(format!("the group {} is further in Kafka: run --finish again", group.name));
+                report.problems.push(format!(
+                    "the group {} is further in Kafka, so it repeats records in Highwater",
+                    group.name
+                ));
             }
         }
         let present: HashSet<_> = admin.list_access_rules().await?.into_iter().collect();
@@ -97,7 +105,7 @@ impl Mover {
         let sides = [Side::Kafka(&self.kafka, partition.start, compared), side];
         let readers =
             sides.map(|side| Reader { partition, side, batches: VecDeque::new(), records: VecDeque::new() });
-        match situation.survey.topics[topic].settings.tombstone_lifetime_ms() {
+        match tombstone_lifetime_ms(&situation.survey.topics[topic].settings.overrides) {
             Some(_) => compare_keys(readers, end).await,
             None => compare_records(readers, partition.start..end).await,
         }
