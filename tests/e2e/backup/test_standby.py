@@ -89,7 +89,8 @@ def test_the_copy_refuses_damage_and_deletes_only_what_no_point_lists(directory,
     intact = {tail: tail.read_bytes() for tail in directory.objects("*.tail")}
     for tail, contents in intact.items():
         tail.write_bytes(contents.replace(b"anchor", b"anchOr"))
-    assert "cannot be used" in first.attempt("backup copy --from", directory.url, "--to", far.url).stderr
+    refusal = first.attempt("backup copy --from", directory.url, "--to", far.url).stderr
+    assert "cannot be used" in refusal and str(directory.root) in refusal and "backup verify" in refusal
     assert far.objects("*.point") == []
     for tail, contents in intact.items():
         tail.write_bytes(contents)

@@ -67,7 +67,12 @@ impl BucketCopy {
         let (mut round, mut failure) = (Round::default(), None);
         for cluster in self.source.clusters().await? {
             if let Err(error) = self.copy_newest(cluster, &mut round).await {
-                failure.get_or_insert(error);
+                failure.get_or_insert(match error {
+                    CopyError::Bucket(cause) if cause.lost_object().is_some() => {
+                        CopyError::LostAtSource { bucket: self.source.address(), cause }
+                    }
+                    error => error,
+                });
             }
         }
         failure.map_or(Ok(()), Err)?;

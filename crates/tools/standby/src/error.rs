@@ -9,6 +9,11 @@ pub enum CopyError {
     #[error(transparent)]
     Bucket(#[from] ArchiveError),
     #[error(
+        "{bucket}: {cause}; if this stays so, run `highwater backup verify` on the cluster, which uploads what its nodes \
+         still have"
+    )]
+    LostAtSource { bucket: String, cause: ArchiveError },
+    #[error(
         "no cluster has written a restore point to {bucket}: --from must be its storage.url, and not a copy; \
          `highwater cluster set backup.enable=true` turns its backup on"
     )]
