@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use highwater_client::v1;
 use highwater_types::RestorePointId;
+use tokio::time::{Instant, sleep};
 
 use crate::groups::{CONCURRENT_GROUPS, Groups};
 use crate::mover::Situation;
@@ -16,8 +17,9 @@ use crate::{MoveError, Mover, Report};
 
 /// Each restore waits for an election.
 const CONCURRENT_RESTORES: usize = 16;
-/// The clients wait for this.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The clients wait for this. A poll reads the point, so a long restore is asked less often.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
+const WAIT_PER_POLL_INTERVAL: u32 = 5;
 const STILL_IN_USE: &str = "Kafka is still in use; stop its clients, and run --finish again";
 const WRITTEN_LATE: &str = "Kafka has got records that Highwater lacks; unless Highwater's clients have started, stop the \
                             producer, delete the topic in Highwater, and run --finish again";
@@ -35,7 +37,8 @@ impl Mover {
         });
         MoveError::refuse(STILL_IN_USE, open.chain(belongings.groups.activity()).collect())?;
 
-        self.pass(situation, crate::Step::Finish).await?;
+        let coordinators = belongings.groups.start_coordinators(&admin, &situation.handover);
+        tokio::join!(self.pass(situation, crate::Step::Finish), coordinators).0?;
         self.require_same_ends(situation).await?;
 
         self.activity.replace("adding rules and quotas".to_owned());
@@ -98,6 +101,7 @@ impl Mover {
         };
         let request =
             v1::RestoreTopicRequest { topic: name.to_owned(), choice: Some(choice), ..Default::default() };
+        let began = Instant::now();
         while self
             .client
             .admin()
@@ -106,7 +110,7 @@ impl Mover {
             .restore
             .is_some_and(|it| it.pending_partitions > 0)
         {
-            tokio::time::sleep(POLL_INTERVAL).await;
+            sleep(POLL_INTERVAL_MIN.max(began.elapsed() / WAIT_PER_POLL_INTERVAL)).await;
         }
         Ok(())
     }

@@ -68,6 +68,14 @@ impl Groups {
         Ok(groups)
     }
 
+    /// Commits no offset. A cluster elects its coordinators at its first commit, which takes as long as the last pass.
+    pub(crate) async fn start_coordinators(&self, admin: &Admin, handover: &Handover) {
+        if let Some(group) = self.all.first().filter(|_| handover.topics.is_empty()) {
+            // The real commit reports what is wrong.
+            drop(admin.commit_offsets(&group.name, &[]).await);
+        }
+    }
+
     /// Says why the offsets could still change (M1).
     pub(crate) fn activity(&self) -> impl Iterator<Item = String> {
         self.all.iter().filter_map(|Group { name, has_members, is_unstable, .. }| {
