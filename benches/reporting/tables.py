@@ -26,6 +26,7 @@ from .many_objects import many_objects
 from .many_queues import many_queues
 from .measurement import SIZES, Comparison, Turns, cluster_options, heading, latency, queue_load, rounded, row, warmed_up
 from .memory_limit import memory_limit
+from .move import move
 from .node_replacement import node_replacement
 from .ordered_queues import ordered_queues
 from .poll_backlog import poll_backlog
@@ -139,7 +140,7 @@ WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "steady": steady, "schemas": schemas,
     "ordered-queues": ordered_queues, "many-queues": many_queues, "growth": growth, "disturbances": disturbances,
     "idle-clients": idle_clients, "serial-stage": serial_stage, "large-cluster": large_cluster, "churn": churn,
-    "many-objects": many_objects, "keys": keys, "poll-backlog": poll_backlog,
+    "many-objects": many_objects, "keys": keys, "poll-backlog": poll_backlog, "move": move,
 }
 # These take as long as all others together.
 ONLY_BY_NAME = {"steady", "large-cluster", "churn"}

@@ -13,6 +13,7 @@ from harness import CACHE, Failure, Unavailable, install
 BENCHES = Path(__file__).resolve().parents[1]
 TOOLS = CACHE / "benches"
 KAFKA_VERSION = "4.4.0"
+MIRROR_MAKER_VERSION = "4.2.0"
 NATS_VERSION = "2.15.3"
 
 
@@ -22,6 +23,13 @@ def kafka_tools() -> Path:
     os.environ.update(HIGHWATER_KAFKA_VERSION=KAFKA_VERSION, HIGHWATER_KAFKA_LIB=str(TOOLS / f"kafka-{KAFKA_VERSION}"))
     install([BENCHES.parent / "tests/kafka/fetch-jars.sh"], BENCHES)
     return BENCHES / "kafka-tools"
+
+
+@functools.cache
+def mirror_maker_java() -> tuple[str, ...]:
+    """Returns the beginning of a command that runs MirrorMaker 2, or a tool of its version."""
+    choice = [f"HIGHWATER_KAFKA_VERSION={MIRROR_MAKER_VERSION}", f"HIGHWATER_KAFKA_LIB={TOOLS}/kafka-{MIRROR_MAKER_VERSION}"]
+    return "java", "-cp", install(["env", *choice, BENCHES.parent / "tests/kafka/fetch-jars.sh", "tools"], BENCHES) + "/*"
 
 
 @functools.cache

@@ -9,6 +9,7 @@
 //	kafka-load -brokers … -read 10000 [-in-group]    only reads this many records
 //	kafka-load -brokers … -transactors 16            only commits transactions that span -partitions partitions
 //	kafka-load -brokers … -avro 1 [-lz4]             only writes Avro records that name the schema with this id
+//	kafka-load -brokers … -count                     prints the sum of its end offsets, or 0 if it does not exist
 //	kafka-load -brokers … -set name=value            changes a setting of the topic
 //	kafka-load -brokers … -delete                    deletes it
 package main
@@ -44,6 +45,7 @@ var (
 	topic       = flag.String("topic", "load", "name of the topic")
 	create      = flag.Bool("create", false, "only create the topic")
 	remove      = flag.Bool("delete", false, "only delete the topic")
+	count       = flag.Bool("count", false, "only print the sum of the end offsets")
 	partitions  = flag.Int("partitions", 100, "partitions of the topic")
 	replicas    = flag.Int("replicas", 3, "replicas of a new topic")
 	size        = flag.Int("size", 1024, "size of a value, in bytes")
@@ -79,6 +81,8 @@ func main() {
 	case *remove:
 		_, err := kadm.NewClient(connect()).DeleteTopic(ctx, *topic)
 		check(err)
+	case *count:
+		countRecords(ctx)
 	case *setting != "":
 		changeSetting(ctx)
 	case *readCount > 0:
@@ -109,6 +113,14 @@ func createTopic(ctx context.Context) {
 		probes[partition] = &kgo.Record{Partition: int32(partition)}
 	}
 	check(client.ProduceSync(ctx, probes...).FirstErr())
+}
+
+// countRecords leaves out partitions that have no leader yet.
+func countRecords(ctx context.Context) {
+	ends, _ := kadm.NewClient(connect()).ListEndOffsets(ctx, *topic)
+	sum := int64(0)
+	ends.Each(func(end kadm.ListedOffset) { sum += max(end.Offset, 0) })
+	fmt.Println(sum)
 }
 
 func changeSetting(ctx context.Context) {

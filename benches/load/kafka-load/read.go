@@ -24,10 +24,10 @@ func readTopic(ctx context.Context) {
 		options = append(options, kgo.ConsumerGroup(newGroup()))
 	}
 	client := connect(options...)
-	for count := 0; count < *readCount; {
+	for read := 0; read < *readCount; {
 		fetches := client.PollFetches(ctx)
 		check(fetches.Err())
-		count += fetches.NumRecords()
+		read += fetches.NumRecords()
 	}
 	if *inGroup {
 		check(client.CommitUncommittedOffsets(ctx))
