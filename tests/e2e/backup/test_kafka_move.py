@@ -116,6 +116,21 @@ def test_a_dry_run_names_a_topic_that_kafkas_user_may_not_read(directory, start)
     assert refused.returncode == 1 and "refuses to read payroll-0 at offset 0: its user needs Read" in refused.stderr
 
 
+def test_verify_advises_deleting_the_folder_only_while_no_moved_topic_needs_it(directory, start):
+    kafka, nodes = start(""), start(directory.url)
+    for topic in ["orders", "later"]:
+        kafka.create_topic(topic, 1)
+        write(kafka, topic, ["first life"])
+    nodes.run(move(kafka, directory))
+    kafka.run("topic delete later --yes")
+    kafka.create_topic("later", 1)
+    write(kafka, "later", ["second life"])
+    assert "delete the folder" in nodes.attempt(move(kafka, directory, "--verify --topics later")).stderr
+    nodes.run(move(kafka, directory, "--finish --topics orders"))
+    differences = nodes.attempt(move(kafka, directory, "--verify --topics later")).stderr
+    assert "offset 0 differs" in differences and "delete the folder" not in differences
+
+
 def test_no_rule_moves_to_a_cluster_whose_upgrade_is_unfinished(directory, start, tmp_path):
     kafka = start("")
     kafka.create_topic("orders", 1)

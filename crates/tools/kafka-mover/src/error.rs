@@ -54,7 +54,10 @@ pub enum MoveError {
     Record { partition: String, offset: Offset, reason: RecordsError },
     #[error(transparent)]
     Bucket(#[from] ArchiveError),
-    #[error("{key} in the bucket cannot be used ({reason}): delete its folder, and the copy starts again")]
+    #[error(
+        "{key} in the bucket cannot be used ({reason}): once `highwater cluster status` mentions no restore, \
+         delete its folder, and the copy starts again"
+    )]
     Progress { key: String, reason: String },
     #[error("Highwater's nodes do not see {bucket}: --bucket must be their storage.url or storage.restore_url")]
     OtherBucket { bucket: String },

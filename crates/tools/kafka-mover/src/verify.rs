@@ -53,10 +53,7 @@ impl Mover {
         report.compared_records = compared.get();
         if !situation.survey.topics.keys().any(|name| situation.has_moved(name)) {
             if !report.problems.is_empty() {
-                report.problems.push(format!(
-                    "run another pass; if a difference stays, delete the folder {} in the bucket, and copy again",
-                    situation.folder.archive.cluster()
-                ));
+                report.problems.push(remedy(situation));
             }
             return Ok(());
         }
@@ -110,6 +107,19 @@ impl Mover {
             None => compare_records(readers, partition.start..end).await,
         }
     }
+}
+
+/// Says how to mend a copy that differs. A moved topic may still read from the folder, also if `--topics` leaves it out.
+fn remedy(situation: &Situation<'_>) -> String {
+    let folder = situation.folder;
+    if folder.topics.borrow().keys().any(|name| situation.has_moved(name)) {
+        return "run another pass; keep the folder in the bucket, because other topics have moved from it"
+            .to_owned();
+    }
+    format!(
+        "run another pass; if a difference stays, delete the folder {} in the bucket, and copy again",
+        folder.archive.cluster()
+    )
 }
 
 async fn compare_records(
