@@ -25,7 +25,7 @@ use crate::kafka::Kafka;
 use crate::{MoveError, settings};
 
 const ALL: &str = "*";
-/// Kafka's numbers.
+/// Kafka's error code if it has no authorizer.
 const SECURITY_DISABLED: i16 = 54;
 const KINDS: [(i8, ResourceKind); 4] = resource_types(
     ResourceKind::Topic,
@@ -89,7 +89,7 @@ impl AccessRules {
     }
 
     /// Finds the allow rules that an earlier run has added, that Kafka no longer has, and that would open one of `topics`.
-    pub(crate) async fn refuse_revoked(
+    pub(crate) async fn find_revoked(
         &mut self,
         admin: &Admin,
         handover: &Handover,
@@ -110,7 +110,7 @@ impl AccessRules {
         Ok(())
     }
 
-    /// Leaves out what is Highwater's own matter by now: the rules that have moved, and all for a topic that has.
+    /// Leaves out the rules that have moved already, and all rules that name a moved topic (M8).
     pub(crate) fn omit(&mut self, handover: &Handover) {
         self.all.retain(|rule| {
             let is_for_one_topic = rule.resource() == ResourceKind::Topic && !rule.prefix;

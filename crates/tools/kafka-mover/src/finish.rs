@@ -17,8 +17,9 @@ use crate::{MoveError, Mover, Report};
 
 /// Each restore waits for an election.
 const CONCURRENT_RESTORES: usize = 16;
-/// The clients wait for this. A poll reads the point, so a long restore is asked less often.
+/// Short, because the clients are stopped meanwhile.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
+/// Each poll makes a node read the point, so the interval grows. It adds at most a fifth to the wait.
 const WAIT_PER_POLL_INTERVAL: u32 = 5;
 const STILL_IN_USE: &str = "Kafka is still in use; stop its clients, and run --finish again";
 const WRITTEN_LATE: &str = "Kafka has got records that Highwater lacks; unless Highwater's clients have started, stop the \

@@ -68,7 +68,7 @@ impl Groups {
         Ok(groups)
     }
 
-    /// Commits no offset. A cluster elects its coordinators at its first commit, which takes as long as the last pass.
+    /// Sends an empty commit. A cluster elects its coordinators at the first one, and that then overlaps with the last pass.
     pub(crate) async fn start_coordinators(&self, admin: &Admin, handover: &Handover) {
         if let Some(group) = self.all.first().filter(|_| handover.topics.is_empty()) {
             // The real commit reports what is wrong.

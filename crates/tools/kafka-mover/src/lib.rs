@@ -14,6 +14,7 @@ mod access_rules;
 mod batches;
 mod connection;
 mod copied_topic;
+mod dry_run;
 mod error;
 mod fetch;
 mod finish;

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use highwater_archive::Bucket;
 use highwater_client::{Client, v1};
 use highwater_types::topic_name::collision_key;
@@ -18,7 +17,7 @@ use crate::folder::Folder;
 use crate::groups::Groups;
 use crate::handover::Handover;
 use crate::kafka::Kafka;
-use crate::pass::{CONCURRENT_PARTITIONS, Pass};
+use crate::pass::Pass;
 use crate::survey::{Partition, Survey};
 use crate::topic_choice::TopicChoice;
 use crate::{MoveError, Source, quotas};
@@ -186,17 +185,7 @@ impl Mover {
             format!("Kafka has no topic that matches '{choice}' of --topics, or its user may not describe it")
         }));
         match step {
-            Step::DryRun => {
-                self.pass_of(&situation, &situation.unmoved()).reconcile().await?;
-                if let Err(MoveError::Refused { problems, .. }) = situation.folder.metadata() {
-                    report.problems = problems;
-                }
-                report.problems.extend(situation.taken_names());
-                report.problems.extend(self.unreadable_topics(&situation).await?);
-                report.warnings.extend(self.other_bucket(situation.folder).await?);
-                let belongings = self.belongings(&situation, &mut report).await?;
-                report.problems.extend(belongings.rules.problems);
-            }
+            Step::DryRun => self.dry_run(&situation, &mut report).await?,
             Step::Pass => {
                 report.warnings.extend(situation.taken_names());
                 self.pass(&situation, Step::Pass).await?;
@@ -232,29 +221,6 @@ impl Mover {
         }
     }
 
-    /// Reads one batch of each topic. The survey needs no right to read, and looks at no record.
-    async fn unreadable_topics(&self, situation: &Situation<'_>) -> Result<Vec<String>, MoveError> {
-        let filled = situation.unmoved().into_iter().filter_map(|name| {
-            situation.survey.topics[name].partitions.iter().find(|it| it.start < it.stable_end)
-        });
-        let reads = stream::iter(filled).map(async |it| match it.fetch(&self.kafka, it.start, 1).await {
-            Err(error) if error.is_passing() => Err(error),
-            read => Ok(read.err().map(|error| error.to_string())),
-        });
-        let problems: Vec<_> = reads.buffered(CONCURRENT_PARTITIONS).try_collect().await?;
-        Ok(problems.into_iter().flatten().collect())
-    }
-
-    /// A dry run writes no point, so it can only compare addresses. One bucket may have several.
-    async fn other_bucket(&self, folder: &Folder) -> Result<Option<String>, MoveError> {
-        let (own, status) = (folder.archive.address(), self.client.admin().cluster_status().await?);
-        let theirs =
-            status.backup.map(|backup| backup.bucket).filter(|theirs| folder.is_new() && *theirs != own);
-        Ok(theirs.map(|theirs| {
-            format!("the nodes' storage.url is {theirs}: a pass fails unless they also see {own}")
-        }))
-    }
-
     /// With [`Step::Finish`], its point is the final one.
     pub(crate) async fn pass(&self, situation: &Situation<'_>, step: Step) -> Result<(), MoveError> {
         let (Situation { survey, folder, .. }, names) = (situation, situation.unmoved());
@@ -279,7 +245,7 @@ impl Mover {
         copied.and(saved)
     }
 
-    fn pass_of<'a>(&'a self, situation: &'a Situation<'_>, names: &'a [&'a String]) -> Pass<'a> {
+    pub(crate) fn pass_of<'a>(&'a self, situation: &'a Situation<'_>, names: &'a [&'a String]) -> Pass<'a> {
         Pass {
             kafka: &self.kafka,
             folder: situation.folder,
@@ -300,13 +266,10 @@ impl Mover {
         let mut groups = Groups::read(kafka, &situation.survey).await?;
         let foreign: Vec<_> =
             situation.existing.iter().filter(|name| !situation.survey.all_names.contains(*name)).collect();
-        let mut rules = if self.skips_rules {
-            AccessRules::default()
-        } else {
-            AccessRules::read(kafka, &admin, &foreign).await?
-        };
+        let mut rules = AccessRules::default();
         if !self.skips_rules {
-            rules.refuse_revoked(&admin, &situation.handover, &situation.unmoved()).await?;
+            rules = AccessRules::read(kafka, &admin, &foreign).await?;
+            rules.find_revoked(&admin, &situation.handover, &situation.unmoved()).await?;
         }
         if !rules.problems.is_empty() {
             rules.problems.push("to move the rest without any access rule, add --skip-rules".to_owned());
@@ -328,7 +291,7 @@ impl Situation<'_> {
     }
 
     /// Sorted.
-    fn unmoved(&self) -> Vec<&String> {
+    pub(crate) fn unmoved(&self) -> Vec<&String> {
         self.survey.topics.keys().filter(|name| !self.has_moved(name)).collect()
     }
 
