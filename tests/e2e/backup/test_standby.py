@@ -51,6 +51,8 @@ def test_the_second_site_takes_over_with_whole_transactions_and_gives_everything
 
     second.run("backup create")
     [point] = copy(second, far, directory)["points"]
+    # The copy is part of the second site. Left running, it would refill the bucket.
+    follower.kill()
     second.destroy()
     shutil.rmtree(far.root)
     back = start(directory.url)
