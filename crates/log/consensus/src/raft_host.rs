@@ -13,6 +13,7 @@ use highwater_storage::{LogError, Store};
 use highwater_types::{Clock, Gather as _, NodeId, ProcessEpoch, RaftGroupId, Random};
 use parking_lot::{Mutex, RwLock};
 pub use seed_group::Seed;
+pub(crate) use seed_group::founding_term;
 pub use start_group::InitialState;
 use tokio::sync::{Notify, watch};
 

@@ -10,17 +10,15 @@
 use std::time::Duration;
 
 use highwater_storage::{LogId, Vote};
-use highwater_types::{RaftGroupId, Term, mutant};
+use highwater_types::{RaftGroupId, mutant};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::liveness::Liveness;
 use crate::openraft_adapter::network::GroupNetwork;
 use crate::raft_group::{RaftGroup, RaftGroupStatus};
-use crate::raft_host::RaftHost;
+use crate::raft_host::{RaftHost, founding_term};
 
-/// Each initial voter votes for itself in this term, so only a sole voter wins it.
-pub(crate) const FOUNDING_TERM: Term = Term(1);
 /// A replica sees the next step of an election after two syncs. A commit that queues behind another one also needs
 /// two. Each sync may have to wait for one that is in progress, which makes four delays. The fifth is a margin.
 const DELAYS_PER_STEP: u32 = 5;
@@ -42,7 +40,8 @@ impl GroupNetwork {
     /// Returns whether this replica must not ask for pre-votes yet. `election_timeout` is what a step may take anyway.
     pub(crate) fn pauses_campaign(&self, election_timeout: Duration) -> bool {
         let (Some(vote), Some(status)) = (self.log.vote(), self.status.get()) else { return false };
-        let is_awaited = (!vote.committed || self.group == RaftGroupId::Metadata) && vote.term > FOUNDING_TERM;
+        let is_awaited =
+            (!vote.committed || self.group == RaftGroupId::Metadata) && vote.term > founding_term(&self.log);
         if !is_awaited || self.liveness.delay_of(vote.node).is_none() || mutant!(SlowVotesMissed) {
             return false;
         }

@@ -9,6 +9,7 @@ use highwater_consensus::{
 };
 use highwater_harness::{until, until_within};
 use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
+use tokio::time::Instant;
 
 use crate::support::cluster::{Cluster, group_id};
 use crate::support::{NODES, SERVING, batch, expected, other_than};
@@ -27,14 +28,19 @@ async fn acked_records_are_on_every_replica_in_the_same_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_first_candidate_of_a_new_group_becomes_its_first_leader() {
-    for preferred in NODES {
-        let cluster = Cluster::new(11);
-        cluster.start_all(&NODES).await;
-        for node in NODES {
-            cluster.group(node).set_first_candidate(preferred);
+async fn the_first_candidate_of_a_new_or_restored_group_becomes_its_first_leader_at_once() {
+    for restored_term in [None, Some(Term(1)), Some(Term(70))] {
+        for preferred in NODES {
+            let cluster = Cluster::new(11).restored_in(restored_term);
+            cluster.start_all(&NODES).await;
+            let began = Instant::now();
+            for node in NODES {
+                cluster.group(node).set_first_candidate(preferred);
+            }
+            assert_eq!(cluster.leader().await, preferred, "{restored_term:?}");
+            // A node may vote about 600 ms after its start.
+            assert!(began.elapsed() < Duration::from_millis(700), "{restored_term:?}: {:?}", began.elapsed());
         }
-        assert_eq!(cluster.leader().await, preferred);
     }
 }
 
@@ -54,14 +60,16 @@ async fn a_slow_first_candidate_wins_in_the_same_term_as_a_fast_one() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_group_elects_another_leader_if_its_first_candidate_never_campaigns() {
-    let (cluster, preferred) = (Cluster::new(11), NODES[0]);
-    cluster.start_all(&NODES).await;
-    for node in NODES {
-        cluster.group(node).set_first_candidate(preferred);
+    for restored_term in [None, Some(Term(70))] {
+        let (cluster, preferred) = (Cluster::new(11).restored_in(restored_term), NODES[0]);
+        cluster.start_all(&NODES).await;
+        for node in NODES {
+            cluster.group(node).set_first_candidate(preferred);
+        }
+        cluster.remove(preferred).await;
+        let leader = cluster.leader_among(|node| node != preferred).await;
+        assert_eq!(cluster.produce(leader, 0).await.unwrap(), Offset(0));
     }
-    cluster.remove(preferred).await;
-    let leader = cluster.leader_among(|node| node != preferred).await;
-    assert_eq!(cluster.produce(leader, 0).await.unwrap(), Offset(0));
 }
 
 #[tokio::test(start_paused = true)]

@@ -22,15 +22,14 @@ use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use highwater_storage::Vote;
-use highwater_types::{NodeId, Term};
+use highwater_types::NodeId;
 use tokio::time::Instant;
 
 use super::ActiveGroup;
 use super::campaign_limit::{CAMPAIGN_TIME_MAX, CampaignLimit, Priority};
 use crate::leader_lease::lease;
 use crate::raft_group::{RaftGroup, RaftGroupStatus};
-use crate::raft_host::RaftHost;
-use crate::slow_majority::FOUNDING_TERM;
+use crate::raft_host::{RaftHost, founding_term};
 
 /// A replica delays its election by this much for each live replica ahead of it in the group's election order.
 const RANK_DELAY: Duration = Duration::from_millis(150);
@@ -59,7 +58,8 @@ pub(super) async fn stand(
     let since = state.leaderless_since.filter(|_| group.shared.liveness.may_vote()).unwrap_or(now);
     let (own, first) = (group.shared.node, first_candidate(group));
     // The first candidate has no rival, so it waits for its own election as it would for another's.
-    let is_awaited = |vote: &Vote| vote.node != own || (first == Some(own) && vote.term > FOUNDING_TERM);
+    let is_awaited =
+        |vote: &Vote| vote.node != own || (first == Some(own) && vote.term > founding_term(group.log()));
     let given = group.log().vote().filter(|vote| !vote.committed && is_awaited(vote));
     let known = state.granted.filter(|(vote, _)| Some(*vote) == given);
     let granted = known.or(given.map(|vote| (vote, now)));
@@ -101,10 +101,10 @@ pub(super) async fn stand(
     ActiveGroup { stood_at: Some(now), campaign_until, elections: elections + u32::from(is_possible), ..state }
 }
 
-/// Returns the preferred leader of a group that has never had a leader.
+/// Returns the preferred leader of a new or restored group that has not had a leader yet.
 fn first_candidate(group: &RaftGroup) -> Option<NodeId> {
-    let is_new = *group.shared.applied_term.borrow() == Term::ZERO;
-    group.shared.first_candidate.get().copied().filter(|_| is_new)
+    let applied_term = *group.shared.applied_term.borrow();
+    group.shared.first_candidate.get().copied().filter(|_| applied_term < founding_term(group.log()))
 }
 
 /// Returns the number of live replicas ahead of this one in the group's election order.

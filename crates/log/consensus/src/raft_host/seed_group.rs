@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use highwater_storage::{Entry, LogId, Payload, RaftLogOptions, RaftLogSnapshot, Vote};
+use highwater_storage::{Entry, LogId, Payload, RaftLog, RaftLogOptions, RaftLogSnapshot, Vote};
 use highwater_types::{Gather as _, Offset, RaftGroupId, RaftIndex, Term};
 use openraft::Membership;
 
@@ -56,4 +56,11 @@ impl RaftHost {
             RaftLogSnapshot { last, membership, next_offset, log_start: next_offset, state, history: None };
         Ok(log.install_snapshot(snapshot.encode()).await?)
     }
+}
+
+/// Returns the term in which each initial voter votes for itself, so that only a sole voter can win it. It follows the
+/// seed's term. It is 1 without a seed, and once the log has been purged beyond the seed.
+pub(crate) fn founding_term(log: &RaftLog) -> Term {
+    let seed = log.bounds().0.filter(|purged| purged.index == RaftIndex::ZERO);
+    seed.map_or(Term::ZERO, |seed| seed.term).next()
 }

@@ -6,17 +6,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_consensus::{
     ConsensusError, DesiredMembers, Durability, HostParts, InitialState, Member, NodeProcess, PeerReply,
     PeerRequest, Ping, Pong, Proposal, RaftGroup, RaftHost, ReconcileOutcome, RefusedRequest, ReserveError,
-    Transport, TransportError,
+    Seed, Transport, TransportError,
 };
 use highwater_harness::{Wait, until};
 use highwater_storage::disk::SimDisk;
 use highwater_storage::{Store, StoreOptions};
 use highwater_types::{
-    Incarnation, NodeId, Offset, ProcessEpoch, RaftGroupId, Random, SystemClock, SystemRandom,
+    Incarnation, NodeId, Offset, ProcessEpoch, RaftGroupId, Random, SystemClock, SystemRandom, Term,
 };
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -36,6 +37,8 @@ pub struct Cluster {
     disks: Mutex<BTreeMap<NodeId, SimDisk>>,
     seed: u64,
     durability: Durability,
+    /// The term of the snapshot from which a restored group starts.
+    restored_term: Option<Term>,
 }
 
 #[derive(Default)]
@@ -226,7 +229,12 @@ impl Cluster {
 
     /// Like [`Cluster::new`], but with the given durability for the group.
     pub fn with(seed: u64, durability: Durability) -> Self {
-        Self { net: Arc::default(), disks: Mutex::default(), seed, durability }
+        Self { net: Arc::default(), disks: Mutex::default(), seed, durability, restored_term: None }
+    }
+
+    /// Lets the group start from a snapshot of this term, as after a restore. `None` means an empty group.
+    pub fn restored_in(self, restored_term: Option<Term>) -> Self {
+        Self { restored_term, ..self }
     }
 
     /// Starts the initial nodes, all of which are voters of a new group.
@@ -278,6 +286,10 @@ impl Cluster {
             true => InitialState::New(founders),
             false => InitialState::Existing,
         };
+        if let (Some(term), InitialState::New(voters)) = (self.restored_term, &initial) {
+            let seed = Seed { term, next_offset: Offset::ZERO, state: Bytes::new() };
+            host.seed_group(group_id(), group_options(self.durability), voters, seed).await.unwrap();
+        }
         let machine = Box::new(Counter::default());
         host.start_group(group_id(), group_options(self.durability), initial, machine).await.unwrap();
     }
