@@ -25,6 +25,8 @@ pub const KAFKA_EXTERNAL_PORT: u16 = 9094;
 pub const AMQP_PORT: u16 = 5672;
 /// Port on which RabbitMQ's tools expect the management API.
 pub const MANAGEMENT_PORT: u16 = 15672;
+/// With this prefix, the `AWS_` variables apply to [`NodeConfig::storage_restore_url`].
+pub(crate) const RESTORE_VARIABLES_PREFIX: &str = "RESTORE_";
 
 /// Configuration of a node.
 #[derive(Debug, Clone)]

@@ -10,6 +10,8 @@ use highwater_storage::directory::DirectoryError;
 use highwater_tls::{CertificateOwner, CredentialsError};
 use highwater_types::{ErrorCode, NodeId};
 
+use crate::config::RESTORE_VARIABLES_PREFIX;
+
 /// An error that prevents a node from starting.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -27,9 +29,7 @@ pub enum StartError {
     #[error(transparent)]
     Bucket(#[from] highwater_bucket::OpenError),
     /// The client for `storage.restore_url` cannot be built.
-    #[error(
-        "storage.restore_url works like storage.url, and any RESTORE_AWS_ variable replaces all AWS_ ones: {0}"
-    )]
+    #[error("{}", .0.worded("storage.restore_url", RESTORE_VARIABLES_PREFIX))]
     RestoreBucket(highwater_bucket::OpenError),
     /// The certificate belongs to another node or to a user.
     #[error("this is node {node}, but its configuration has the certificate of {owner}")]

@@ -44,7 +44,7 @@ impl CollectedValues {
         let error = match text.trim().parse::<StorageUrl>() {
             // The text may contain a key.
             Err(error) if setting.kind == Kind::Bucket => {
-                SettingError::Syntax { origin, message: error.to_string().replace("storage.url", setting.name) }
+                SettingError::Syntax { origin, message: error.worded(setting.name, "") }
             }
             _ => SettingError::WrongValue { origin, setting, text: text.to_owned() },
         };

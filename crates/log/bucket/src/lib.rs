@@ -7,8 +7,10 @@ mod dialect;
 mod directory;
 mod failure;
 mod http_client;
+mod open_error;
 mod private_file;
 mod storage_url;
 mod store;
 
-pub use storage_url::{OpenError, StorageUrl};
+pub use open_error::OpenError;
+pub use storage_url::StorageUrl;

@@ -1,4 +1,4 @@
-//! Parses `storage.url`, and builds the client for it. No error repeats the address, because it may contain a key by mistake.
+//! Parses `storage.url`, and builds the client for it.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -13,10 +13,10 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use url::Url;
 
-use crate::dialect;
 use crate::directory::Directory;
 use crate::http_client::StoreClient;
 use crate::store::Store;
+use crate::{OpenError, dialect};
 
 /// Covers a `503 Slow Down` or a broken connection. After that, the caller reports the failure and tries again later.
 const RETRIES: usize = 4;
@@ -39,39 +39,6 @@ pub struct StorageUrl {
     url: Url,
     prefix: Path,
     directory: Option<PathBuf>,
-}
-
-/// Why a node cannot use its `storage.url`.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum OpenError {
-    /// It is no address of a known kind.
-    #[error("storage.url must look like s3://BUCKET/FOLDER or file:///DIRECTORY")]
-    Syntax,
-    /// The address has credentials, which would leak because settings are printed and logged.
-    #[error(
-        "storage.url must not contain a key: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the node's environment"
-    )]
-    ContainsKey,
-    /// An option is unknown or has a wrong value.
-    #[error(
-        "storage.url has only these options, and only with s3: endpoint=https://HOST, region=NAME and credentials=instance"
-    )]
-    Option,
-    /// The environment names neither keys nor a role.
-    #[error(
-        "storage.url needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the node's environment; to use the role of an EC2 instance, add ?credentials=instance"
-    )]
-    NoCredentials,
-    /// The variable with this name cannot be a key.
-    #[error("{0} contains a space or another character that no key has")]
-    InvalidKey(&'static str),
-    /// The client refuses its settings.
-    #[error("storage.url cannot be used: {reason}")]
-    Client {
-        /// Has no credentials.
-        reason: String,
-    },
 }
 
 impl FromStr for StorageUrl {

@@ -168,6 +168,18 @@ fn a_wrong_address_is_refused_before_any_request() {
     }
 }
 
+#[test]
+fn an_error_names_the_option_and_the_variables_of_its_own_bucket() {
+    for error in [OpenError::ContainsKey, OpenError::NoCredentials] {
+        let message = error.worded("--from", "FROM_");
+        assert!(message.starts_with("--from ") && message.contains(" FROM_AWS_ACCESS_KEY_ID "), "{message}");
+        assert!(
+            error.to_string().starts_with("storage.url ") && !error.to_string().contains("FROM_"),
+            "{error}"
+        );
+    }
+}
+
 #[tokio::test]
 async fn a_download_reports_each_arrival_of_bytes() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -14,7 +14,7 @@ use highwater_types::{Clock, Random, SystemRandom};
 use tonic::transport::Endpoint;
 
 use super::tls_dialer::TlsDialer;
-use crate::config::NodeConfig;
+use crate::config::{NodeConfig, RESTORE_VARIABLES_PREFIX};
 use crate::error::StartError;
 use crate::listener::Listener;
 
@@ -85,7 +85,8 @@ pub fn open_bucket(config: &NodeConfig) -> Result<Option<Arc<dyn Bucket>>, Start
 /// # Errors
 /// Returns an error if the process's environment has no credentials for it.
 pub fn open_restore_bucket(config: &NodeConfig) -> Result<Option<Arc<dyn Bucket>>, StartError> {
-    let opened = config.storage_restore_url.as_ref().map(|url| url.open_with_variables("RESTORE_"));
+    let opened =
+        config.storage_restore_url.as_ref().map(|url| url.open_with_variables(RESTORE_VARIABLES_PREFIX));
     opened.transpose().map_err(StartError::RestoreBucket)
 }
 

@@ -76,12 +76,8 @@ fn explained(error: &CopyError) -> String {
 
 /// The address is no argument of clap, whose error would repeat a password in it.
 pub(crate) fn open_bucket(option: &str, url: &str, prefix: &str) -> Result<Arc<dyn Bucket>, CliError> {
-    let unusable = |reason: String| {
-        let reason = reason.replace("storage.url", option).replace("the node's", "this command's");
-        CliError::NotCopied { reason: reason.replace(" AWS_", &format!(" {prefix}AWS_")) }
-    };
-    let url = url.parse::<StorageUrl>().map_err(|error| unusable(error.to_string()))?;
-    url.open_with_variables(prefix).map_err(|error| unusable(error.to_string()))
+    let opened = url.parse::<StorageUrl>().and_then(|url| url.open_with_variables(prefix));
+    opened.map_err(|error| CliError::NotCopied { reason: error.worded(option, prefix) })
 }
 
 fn print(round: &Round, format: OutputFormat) -> Result<(), CliError> {
