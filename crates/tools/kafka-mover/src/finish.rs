@@ -38,8 +38,7 @@ impl Mover {
         });
         MoveError::refuse(STILL_IN_USE, open.chain(belongings.groups.activity()).collect())?;
 
-        let coordinators = belongings.groups.start_coordinators(&admin, &situation.handover);
-        tokio::join!(self.pass(situation, crate::Step::Finish), coordinators).0?;
+        self.pass(situation, crate::Step::Finish).await?;
         self.require_same_ends(situation).await?;
 
         self.activity.replace("adding rules and quotas".to_owned());

@@ -68,12 +68,11 @@ impl Groups {
         Ok(groups)
     }
 
-    /// Sends an empty commit. A cluster elects its coordinators at the first one, and that then overlaps with the last pass.
-    pub(crate) async fn start_coordinators(&self, admin: &Admin, handover: &Handover) {
-        if let Some(group) = self.all.first().filter(|_| handover.topics.is_empty()) {
-            // The real commit reports what is wrong.
-            drop(admin.commit_offsets(&group.name, &[]).await);
-        }
+    /// Makes a new cluster elect its coordinators now, instead of while the clients are stopped. An empty commit does that,
+    /// and creates no group.
+    pub(crate) async fn start_coordinators(admin: &Admin) {
+        // The real commit reports what is wrong.
+        drop(admin.commit_offsets("highwater-kafka-move", &[]).await);
     }
 
     /// Says why the offsets could still change (M1).

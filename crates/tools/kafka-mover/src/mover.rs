@@ -189,6 +189,7 @@ impl Mover {
             Step::Pass => {
                 report.warnings.extend(situation.taken_names());
                 self.pass(&situation, Step::Pass).await?;
+                Groups::start_coordinators(&self.client.admin()).await;
             }
             Step::Verify => self.verify(&situation, &mut report).await?,
             Step::Finish => self.finish(&situation, &mut report).await?,
