@@ -63,7 +63,14 @@ def test_records_keep_their_offsets_and_a_group_goes_on_where_it_was(directory, 
     assert [nodes.json(f"{kind} list") for kind in ["acl", "quota"]] == [kafka.json(f"{kind} list") for kind in ["acl", "quota"]]
     write(nodes, "payments", ["new"])
     assert records(nodes, "payments")[-1]["offset"] == 6
-    nodes.run(move(kafka, directory, "--verify"))
+    # Kafka may abort a dead producer's transaction after the move. That adds offsets, but no record.
+    writer.begin_transaction()
+    writer.produce("payments", "never")
+    writer.flush()
+    assert "Kafka now ends at 7" in nodes.attempt(move(kafka, directory, "--verify")).stderr
+    writer.abort_transaction()
+    wait_for("the transaction has its marker", lambda: nodes.attempt(move(kafka, directory, "--verify")).returncode == 0)
+    nodes.run(move(kafka, directory, "--finish"))
     write(kafka, "trimmed", ["late"])
     for step, problem in [("--verify", "Kafka now ends at 11"), ("--finish", "records that Highwater lacks")]:
         assert problem in nodes.attempt(move(kafka, directory, step)).stderr

@@ -2,6 +2,7 @@
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
+use crate::fetch::ONE_BATCH_BYTES;
 use crate::folder::Folder;
 use crate::mover::Situation;
 use crate::pass::CONCURRENT_PARTITIONS;
@@ -30,10 +31,11 @@ impl Mover {
         let filled = situation.unmoved().into_iter().filter_map(|name| {
             situation.survey.topics[name].partitions.iter().find(|it| it.start < it.stable_end)
         });
-        let reads = stream::iter(filled).map(async |it| match it.fetch(&self.kafka, it.start, 1).await {
-            Err(error) if error.is_passing() => Err(error),
-            read => Ok(read.err().map(|error| error.to_string())),
-        });
+        let reads =
+            stream::iter(filled).map(async |it| match it.fetch(&self.kafka, it.start, ONE_BATCH_BYTES).await {
+                Err(error) if error.is_passing() => Err(error),
+                read => Ok(read.err().map(|error| error.to_string())),
+            });
         let problems: Vec<_> = reads.buffered(CONCURRENT_PARTITIONS).try_collect().await?;
         Ok(problems.into_iter().flatten().collect())
     }

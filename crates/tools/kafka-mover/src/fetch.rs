@@ -17,6 +17,8 @@ use crate::survey::{Partition, READ_COMMITTED};
 
 /// Few round trips, and still little memory beside an object.
 pub(crate) const LARGE_FETCH_BYTES: i32 = 4 << 20;
+/// Kafka always returns the first batch whole.
+pub(crate) const ONE_BATCH_BYTES: i32 = 1;
 /// A fetch only waits if a new leader does not know its end yet.
 const WAIT_MS: i32 = 500;
 

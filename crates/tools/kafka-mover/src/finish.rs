@@ -74,15 +74,15 @@ impl Mover {
 
     /// Looks at Kafka once more (M1). A topic that has been restored is not copied again.
     async fn require_same_ends(&self, situation: &Situation<'_>) -> Result<(), MoveError> {
-        let (now, existing) =
-            (Survey::take(&self.kafka, &self.wanted).await?, self.client.admin().list_topics("", false).await?);
+        let (mut now, existing) = tokio::try_join!(Survey::take(&self.kafka, &self.wanted), self.existing())?;
+        now.ignore_late_markers(&self.kafka, situation.folder, &existing).await?;
         let (copies, mut changed, mut what) = (situation.folder.topics.borrow(), Vec::new(), STILL_IN_USE);
         for (name, topic) in &now.topics {
             let copy = copies.get(name).filter(|copy| copy.kafka_id == topic.id.to_string());
             let copied = copy.into_iter().flat_map(|copy| &copy.partitions).map(|partition| partition.next());
             if !copied.eq(topic.partitions.iter().map(|partition| partition.end)) {
                 changed.push(format!("{name} has changed since it was copied"));
-                what = if existing.iter().any(|topic| topic.name == *name) { WRITTEN_LATE } else { what };
+                what = if existing.contains(name) { WRITTEN_LATE } else { what };
             }
         }
         MoveError::refuse(what, changed)

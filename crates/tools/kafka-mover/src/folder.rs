@@ -9,7 +9,7 @@
 //! Nothing is ever deleted, because a restored topic may still read from there.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -52,6 +52,11 @@ impl Folder {
 
     pub(crate) fn is_new(&self) -> bool {
         self.next_number.get() == PointNumber::FIRST
+    }
+
+    /// Returns whether `--finish` has created the topic. `existing` are Highwater's topics.
+    pub(crate) fn has_moved(&self, name: &str, existing: &BTreeSet<String>) -> bool {
+        existing.contains(name) && self.topics.borrow().get(name).is_some_and(|copy| copy.final_point.is_some())
     }
 
     /// Writes a point. It becomes the final one of those `finished` topics that have none.

@@ -22,6 +22,7 @@ mod folder;
 mod groups;
 mod handover;
 mod kafka;
+mod late_markers;
 mod mover;
 mod pass;
 mod quotas;

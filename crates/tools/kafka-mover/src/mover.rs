@@ -199,9 +199,7 @@ impl Mover {
     }
 
     async fn situation(&self) -> Result<Situation<'_>, MoveError> {
-        let survey = Survey::take(&self.kafka, &self.wanted).await?;
-        let existing =
-            self.client.admin().list_topics("", false).await?.into_iter().map(|topic| topic.name).collect();
+        let (mut survey, existing) = (Survey::take(&self.kafka, &self.wanted).await?, self.existing().await?);
         let folder = match self.folder.get() {
             Some(folder) => folder,
             None => {
@@ -210,7 +208,13 @@ impl Mover {
                 self.folder.get_or_init(|| opened)
             }
         };
+        survey.ignore_late_markers(&self.kafka, folder, &existing).await?;
         Ok(Situation { survey, folder, existing, handover: Handover::load(&folder.archive).await? })
+    }
+
+    /// Returns the names of Highwater's topics.
+    pub(crate) async fn existing(&self) -> Result<BTreeSet<String>, MoveError> {
+        Ok(self.client.admin().list_topics("", false).await?.into_iter().map(|topic| topic.name).collect())
     }
 
     /// Finds a wrong bucket before hours of copying. Also fails if the nodes have none.
@@ -285,10 +289,8 @@ impl Mover {
 }
 
 impl Situation<'_> {
-    /// Returns whether `--finish` has created the topic.
     pub(crate) fn has_moved(&self, name: &str) -> bool {
-        self.existing.contains(name)
-            && self.folder.topics.borrow().get(name).is_some_and(|copy| copy.final_point.is_some())
+        self.folder.has_moved(name, &self.existing)
     }
 
     /// Sorted.
