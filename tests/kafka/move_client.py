@@ -1,4 +1,4 @@
-"""What tool_runs/move.py does in Kafka: `move_client.py SERVERS fill`, `… lines FIRST END` or `… counted`."""
+"""What tool_runs/move.py does in Kafka: `move_client.py SERVERS fill`, `… recreate VALUE COUNT`, `… lines FIRST END` or `… counted`."""
 
 import sys
 import time
@@ -37,6 +37,19 @@ def fill() -> None:
         time.sleep(0.2)
 
 
+def recreate(value: str, count: int) -> None:
+    admin = AdminClient(SETTINGS)
+    if "recreated" in admin.list_topics().topics:
+        admin.delete_topics(["recreated"])["recreated"].result()
+    # The deletion may still be in progress.
+    while admin.create_topics([NewTopic("recreated", 1)])["recreated"].exception():
+        time.sleep(0.2)
+    producer = Producer(SETTINGS)
+    for _ in range(count):
+        producer.produce("recreated", value, "k")
+        producer.flush()
+
+
 def first_offset(topic: str, partition: int = 0) -> int | None:
     consumer = Consumer(SETTINGS | {"group.id": "unused", "enable.auto.commit": False})
     consumer.assign([TopicPartition(topic, partition, 0)])
@@ -47,6 +60,8 @@ def first_offset(topic: str, partition: int = 0) -> int | None:
 
 if sys.argv[2] == "fill":
     fill()
+elif sys.argv[2] == "recreate":
+    recreate(sys.argv[3], int(sys.argv[4]))
 elif sys.argv[2] == "lines":
     lines = Producer(SETTINGS)
     for line in range(int(sys.argv[3]), int(sys.argv[4])):

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from backup.bucket_clusters import BucketCluster, Directory
-from harness import Cluster, Failure, Program, free_ports, wait_for
+from harness import Cluster, Failure, Program, wait_for
 
 from . import readers
-from .mirror import start_broker
+from .source_kafka import Start, start_kafka
 from .stage import HERE, Stage, kafka_jars
 from .streams import words
 
@@ -27,14 +27,16 @@ GAPS = {
 LAST_MARKER = 8
 
 
-def run(stage: Stage) -> str:
+def run(stage: Stage, start: Start) -> str:
     near, far = Directory(stage.folder / "near"), Directory(stage.folder / "far")
-    kafka, login = start_kafka(stage)
+    kafka, login = start_kafka(stage, start)
     with BucketCluster(stage.folder / "first-site", [near.url] * 3) as first:
         move = first.command("kafka move", *login, "--bucket", near.url)
         kills = move_while_counting(stage, kafka, move)
         if len(first.json("acl list")) != 2 or "2592000000" not in first.run("topic describe lines"):
             raise Failure("the rules or the broker's retention have not moved")
+        if first.records("recreated") != [("k", "second life")] * 5:
+            raise Failure(f"a topic that was created again has {first.records('recreated')}")
         read_gaps(stage, first)
         first.run("cluster set backup.enable=true backup.interval.ms=1000")
         first.clients.start("copy", first.command("backup copy --follow --from", near.url, "--to", far.url))
@@ -53,44 +55,19 @@ def run(stage: Stage) -> str:
     return f"{2 * LINES} words were counted once, with {kills} kills of the move"
 
 
-def start_kafka(stage: Stage) -> tuple[str, list[object]]:
-    """Returns the address without a login, and the options for the one with it."""
-    [port], key, certificate, password = free_ports(1), *(stage.folder / name for name in ["key.pem", "ca.pem", "password"])
-    stage.start("openssl", [
-        "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", certificate, "-subj", "/CN=kafka",
-        "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE",
-    ]).finish()
-    key.write_text(key.read_text() + certificate.read_text())
-    password.write_text("secret\n")
-    address = start_broker(stage, {
-        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL",
-        "ssl.keystore.type": "PEM",
-        "ssl.keystore.location": key,
-        "sasl.enabled.mechanisms": "SCRAM-SHA-512",
-        "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config": "org.apache.kafka.common.security.scram.ScramLoginModule required;",
-        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        "super.users": "User:ANONYMOUS;User:mover",
-        "log.retention.hours": 720,
-        "log.cleaner.backoff.ms": 200,
-        "group.initial.rebalance.delay.ms": 0,
-        "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
-        "offsets.topic.num.partitions": 2,
-        "transaction.state.log.num.partitions": 2,
-    }, f",SASL_SSL://127.0.0.1:{port}", ["--add-scram", "SCRAM-SHA-512=[name=mover,password=secret]"])
-    return address, ["--from", f"127.0.0.1:{port}", "--ca", certificate, "--sasl=scram-sha-512", "--user=mover", "--password-file", password]
-
-
 def move_while_counting(stage: Stage, kafka: str, move: Sequence[str]) -> int:
     """Returns how often the command was killed."""
     source = HERE.parent / "WordCount.java"
     stage.start("javac", ["javac", "-proc:none", "-cp", f"{kafka_jars()}/*", "-d", stage.folder / "classes", source]).finish()
     client(stage, kafka, "fill")
+    client(stage, kafka, "recreate", "first life", 3)
     client(stage, kafka, "lines", 0, LINES // 3)
     counter = start_counter(stage, "on-kafka", kafka)
     client(stage, kafka, "counted")
     kills = sum(kill_until_done([*move, *step]) for step in [["--dry-run"], [], ["--verify"]])
     if "has members" not in subprocess.run([*move, "--finish"], capture_output=True, text=True).stderr:
         raise Failure("--finish has not refused a group with members")
+    client(stage, kafka, "recreate", "second life", 5)
     client(stage, kafka, "lines", LINES // 3, 2 * LINES // 3)
     counter.kill()
     return kills + kill_until_done([*move, "--finish"]) + kill_until_done([*move, "--verify"])

@@ -31,6 +31,8 @@ pub(crate) struct Committed {
     pub(crate) next: Offset,
     /// Kafka's epoch of the last batch.
     pub(crate) epoch: i32,
+    /// Kafka's checksum of the last batch.
+    pub(crate) checksum: Option<u32>,
 }
 
 impl Committed {
@@ -41,7 +43,7 @@ impl Committed {
         from: Offset,
     ) -> Result<Self, (Offset, RecordsError)> {
         let (mut committed, mut aborting) =
-            (Self { batches: Vec::new(), next: from, epoch: -1 }, BTreeSet::new());
+            (Self { batches: Vec::new(), next: from, epoch: -1, checksum: None }, BTreeSet::new());
         aborted.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
         while let Some(raw) = split_first(&mut fetched) {
             let base = i64::from_be_bytes(at(raw, field::BASE_OFFSET));
@@ -60,6 +62,7 @@ impl Committed {
             }
             committed.next = committed.next.max(Offset(last.saturating_add(1)));
             committed.epoch = i32::from_be_bytes(at(raw, field::LEADER_EPOCH));
+            committed.checksum = Some(u32::from_be_bytes(at(raw, field::CRC)));
         }
         Ok(committed)
     }
@@ -153,8 +156,10 @@ mod tests {
             kafka_batch(15, -1, 0, 2)[..70].to_vec(),
         ];
         let aborted = vec![AbortedTransaction { producer_id: 8, first_offset: 3 }];
-        let Committed { batches, next, epoch } = Committed::of(&fetched.concat(), aborted, Offset(1)).unwrap();
+        let Committed { batches, next, epoch, checksum } =
+            Committed::of(&fetched.concat(), aborted, Offset(1)).unwrap();
         assert_eq!((next, epoch), (Offset(15), 9));
+        assert_eq!(checksum, Some(crc32c::crc32c(&fetched[3][field::ATTRIBUTES..])));
         assert_eq!(
             Vec::from_iter(batches.iter().map(|it| it.base_offset().0..it.next_offset().0)),
             [1..3, 9..12]

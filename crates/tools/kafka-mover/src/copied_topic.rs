@@ -40,6 +40,9 @@ pub(crate) struct Cursor {
     pub(crate) next: i64,
     /// Kafka's epoch of the offset before it, or -1.
     pub(crate) epoch: i32,
+    /// Kafka's checksum of the batch that ends there.
+    #[serde(default)]
+    pub(crate) checksum: Option<u32>,
     /// The offset after the last record.
     records_end: i64,
     /// The time for a placeholder, so that retention treats it like the record before it.
@@ -49,8 +52,14 @@ pub(crate) struct Cursor {
 
 impl CopiedPartition {
     pub(crate) fn new(Offset(start): Offset, TimestampMs(now_ms): TimestampMs) -> Self {
-        let cursor =
-            Cursor { next: start, epoch: -1, records_end: start, last_time_ms: now_ms, has_gaps: false };
+        let cursor = Cursor {
+            next: start,
+            epoch: -1,
+            checksum: None,
+            records_end: start,
+            last_time_ms: now_ms,
+            has_gaps: false,
+        };
         Self { start, cursor, objects: Vec::new(), complete_at_ms: now_ms }
     }
 

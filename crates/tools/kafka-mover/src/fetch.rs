@@ -65,6 +65,21 @@ impl Partition {
         }
     }
 
+    /// Returns true unless the batch that ends at `next` still has this checksum, or has expired (M5). Without ids for topics,
+    /// only the records show that one was deleted and created again. Compaction of that batch looks the same.
+    pub(crate) async fn may_be_recreated(
+        &self,
+        kafka: &Kafka,
+        next: Offset,
+        checksum: Option<u32>,
+    ) -> Result<bool, MoveError> {
+        if next <= self.start || next > self.stable_end {
+            return Ok(next > self.stable_end);
+        }
+        let last = self.fetch(kafka, Offset(next.0 - 1), ONE_BATCH_BYTES).await?;
+        Ok((last.next, last.checksum) != (next, checksum))
+    }
+
     /// Returns whether Kafka has lost records below `next`, the last of which had this epoch (M5).
     pub(crate) async fn is_truncated(
         &self,

@@ -94,15 +94,16 @@ impl Pass<'_> {
     }
 
     async fn check(&self, partition: &Partition) -> Result<(), MoveError> {
-        let (Cursor { next, epoch, .. }, complete_at_ms) =
+        let (Cursor { next, epoch, checksum, .. }, complete_at_ms) =
             self.with(partition, |copy| (copy.cursor, copy.complete_at_ms));
-        let (next, now) = (Offset(next), self.survey.began_at);
-        let lifetime_ms = tombstone_lifetime_ms(&self.survey.topics[&partition.topic].settings.overrides);
+        let (next, now, topic) = (Offset(next), self.survey.began_at, &self.survey.topics[&partition.topic]);
+        let lifetime_ms = tombstone_lifetime_ms(&topic.settings.overrides);
         let may_lack_tombstone =
             next < partition.end && lifetime_ms.is_some_and(|ms| now.0 - complete_at_ms > ms);
         if next < partition.start
             || may_lack_tombstone
             || partition.is_truncated(self.kafka, next, epoch).await?
+            || (topic.id.is_nil() && partition.may_be_recreated(self.kafka, next, checksum).await?)
         {
             self.change(partition, |copy| *copy = CopiedPartition::new(partition.start, now));
         }
@@ -125,7 +126,8 @@ impl Pass<'_> {
                     reason,
                 })?;
             }
-            (cursor.next, cursor.epoch) = (committed.next.0, committed.epoch);
+            (cursor.next, cursor.epoch, cursor.checksum) =
+                (committed.next.0, committed.epoch, committed.checksum);
             let is_done = committed.next >= partition.stable_end;
             if is_done || writer.file().size >= OBJECT_BYTES {
                 self.upload(partition, std::mem::take(&mut writer), cursor).await?;

@@ -38,7 +38,7 @@ pub(crate) struct Survey {
 }
 
 pub(crate) struct Topic {
-    /// Nil before Kafka 2.8.
+    /// Nil if Kafka, or its `inter.broker.protocol.version`, is older than 2.8.
     pub(crate) id: Uuid,
     pub(crate) settings: TopicSettings,
     pub(crate) partitions: Vec<Partition>,
