@@ -46,6 +46,10 @@ pub enum MoveError {
     Login { reason: String },
     #[error("Kafka refuses to {what}: {}", explained(*.code))]
     Kafka { what: String, code: i16 },
+    #[error("{partition} has no leader in Kafka: start its broker, or leave the topic out with --topics")]
+    NoLeader { partition: String },
+    #[error("{partition} has no leader in Kafka, so its groups would be missed: start its broker")]
+    NoCoordinator { partition: String },
     #[error("Kafka has not answered for {what}")]
     NoAnswer { what: String },
     #[error(
@@ -72,6 +76,8 @@ impl MoveError {
     pub(crate) fn is_passing(&self) -> bool {
         match self {
             Self::Unreachable { .. }
+            | Self::NoLeader { .. }
+            | Self::NoCoordinator { .. }
             | Self::NoAnswer { .. }
             | Self::Bucket(ArchiveError::Unavailable { .. }) => true,
             Self::Kafka { code, .. } => Kafka::from_code(*code).is_some_and(|code| PASSING.contains(&code)),

@@ -3,6 +3,7 @@
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use highwater_client::{Admin, OffsetCommit, TopicPartition};
 use highwater_kafka_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use highwater_kafka_wire::messages::metadata::MetadataResponseTopic;
 use highwater_kafka_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
 use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_types::{Offset, PartitionIndex};
@@ -15,6 +16,8 @@ use crate::survey::Survey;
 
 /// Each needs a connection.
 pub(crate) const CONCURRENT_GROUPS: usize = 16;
+/// The leaders of its partitions are the coordinators.
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The states of a group without members.
 const IDLE: [&str; 2] = ["Empty", "Dead"];
 /// The protocol types of groups that read topics. The workers of Connect or of a registry only share their tasks.
@@ -41,6 +44,10 @@ pub(crate) struct Group {
 impl Groups {
     pub(crate) async fn read(kafka: &Kafka, survey: &Survey) -> Result<Self, MoveError> {
         let (mut groups, mut listed) = (Self::default(), Vec::new());
+        // A request by name would make an old Kafka create the topic.
+        let topics = kafka.metadata().await?.topics;
+        let offsets_topic = topics.iter().find(|topic| topic.name.as_deref() == Some(OFFSETS_TOPIC));
+        offsets_topic.map_or(Ok(()), require_coordinators)?;
         for broker in kafka.brokers() {
             let answer: ListGroupsResponse =
                 kafka.call(broker, Api::ListGroups, &ListGroupsRequest::default()).await?;
@@ -62,6 +69,11 @@ impl Groups {
         groups.warnings.extend(unknown.map(|Group { name, .. }| {
             format!("the group {name} has members, but no offsets: stop them before --finish if they read one of these topics")
         }));
+        if offsets_topic.is_none() && !groups.all.is_empty() {
+            groups.warnings.push(format!(
+                "Kafka's user may not describe {OFFSETS_TOPIC}: check that all its partitions have a leader, or groups are missed"
+            ));
+        }
         groups.all.retain(|group| {
             !group.offsets.is_empty() || group.is_unstable || (group.has_unknown_topics && !survey.is_partial)
         });
@@ -160,5 +172,42 @@ impl Group {
             admin.commit_offsets(&self.name, &missing).await?.into_iter().collect::<Result<(), _>>()?;
         }
         Ok(())
+    }
+}
+
+/// No broker lists the groups of a partition without a leader, and none reports an error (M4).
+fn require_coordinators(offsets_topic: &MetadataResponseTopic) -> Result<(), MoveError> {
+    check(offsets_topic.error_code, || format!("describe {OFFSETS_TOPIC}"))?;
+    match offsets_topic.partitions.iter().find(|partition| partition.leader_id < 0) {
+        Some(offline) => {
+            Err(MoveError::NoCoordinator { partition: format!("{OFFSETS_TOPIC}-{}", offline.partition_index) })
+        }
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_kafka_wire::messages::metadata::MetadataResponsePartition;
+
+    use super::*;
+
+    #[test]
+    fn the_move_waits_for_a_coordinator_that_is_offline_and_names_it() {
+        let with_leaders = |leaders: [i32; 2]| {
+            let partition = |(leader_id, partition_index)| MetadataResponsePartition {
+                leader_id,
+                partition_index,
+                ..Default::default()
+            };
+            let partitions = leaders.into_iter().zip(0..).map(partition).collect();
+            require_coordinators(&MetadataResponseTopic { partitions, ..Default::default() })
+        };
+        with_leaders([0, 1]).unwrap();
+        let error = with_leaders([0, -1]).unwrap_err();
+        assert!(
+            error.is_passing() && error.to_string().starts_with("__consumer_offsets-1 has no leader"),
+            "{error}"
+        );
     }
 }

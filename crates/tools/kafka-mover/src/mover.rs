@@ -174,7 +174,11 @@ impl Mover {
 
     /// A wrong address should not take two minutes to show.
     fn has_started(&self, error: &MoveError) -> bool {
-        self.folder.get().is_some() || matches!(error, MoveError::Kafka { .. } | MoveError::NoAnswer { .. })
+        self.folder.get().is_some()
+            || matches!(
+                error,
+                MoveError::Kafka { .. } | MoveError::NoLeader { .. } | MoveError::NoAnswer { .. }
+            )
     }
 
     async fn attempt(&self, step: Step) -> Result<Report, MoveError> {

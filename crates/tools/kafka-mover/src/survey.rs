@@ -139,7 +139,7 @@ impl Topic {
         described.partitions.sort_by_key(|partition| partition.partition_index);
         let partitions = described.partitions.iter().zip(0..).map(|(partition, index)| {
             if partition.leader_id < 0 || partition.partition_index != index {
-                return Err(MoveError::NoAnswer { what: format!("{name}-{index}, which has no leader") });
+                return Err(MoveError::NoLeader { partition: format!("{name}-{index}") });
             }
             let (leader, leader_epoch, zero) = (partition.leader_id, partition.leader_epoch, Offset::ZERO);
             Ok(Partition {

@@ -61,7 +61,7 @@ impl Mover {
         for group in &belongings.groups.all {
             if !group.missing(&admin, |topic| situation.has_moved(topic)).await?.is_empty() {
                 report.problems.push(format!(
-                    "the group {} is further in Kafka, so it repeats records in Highwater",
+                    "Highwater has lower offsets of the group {} than Kafka, or none: set them with `highwater group reset`",
                     group.name
                 ));
             }
