@@ -30,6 +30,12 @@ const OF_THE_CLUSTER: [&str; 6] = [
     "local.retention.",
 ];
 
+/// Kafka 3.6 split the first setting into the others, and Kafka 4 removed it.
+const TIME_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+const TIME_LIMITS: [&str; 2] = ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"];
+/// With these values of `message.format.version`, a topic gets records in format 0 or 1.
+const OLD_FORMATS: [&str; 3] = ["0.8", "0.9", "0.10"];
+
 #[derive(Default)]
 pub(crate) struct TopicSettings {
     /// Those that the topic sets, or that differ from Highwater's defaults.
@@ -41,7 +47,7 @@ pub(crate) struct TopicSettings {
 impl TopicSettings {
     fn of(entries: Vec<DescribeConfigsResourceResult>) -> Self {
         let mut settings = Self::default();
-        for DescribeConfigsResourceResult { name, value, config_source, .. } in entries {
+        for DescribeConfigsResourceResult { name, value, config_source, .. } in modernized(entries) {
             let Some(value) = value.filter(|_| !OF_THE_CLUSTER.iter().any(|start| name.starts_with(start)))
             else {
                 continue;
@@ -56,6 +62,26 @@ impl TopicSettings {
         }
         settings
     }
+}
+
+/// Rewrites the settings of an older Kafka as Kafka 4 has them. Only an old record format remains, for a warning.
+fn modernized(mut entries: Vec<DescribeConfigsResourceResult>) -> Vec<DescribeConfigsResourceResult> {
+    entries.retain(|entry| {
+        let value = entry.value.as_deref().unwrap_or_default();
+        entry.name != "message.format.version" || OLD_FORMATS.iter().any(|old| value.starts_with(old))
+    });
+    let Some(difference) = entries.extract_if(.., |entry| entry.name == TIME_DIFFERENCE).next() else {
+        return entries;
+    };
+    let unlimited = Some(i64::MAX.to_string());
+    for name in TIME_LIMITS {
+        // Where Kafka has all three, the old one stands in for each new one without a limit.
+        entries.retain(|entry| entry.name != name || entry.value != unlimited);
+        if entries.iter().all(|entry| entry.name != name) {
+            entries.push(DescribeConfigsResourceResult { name: name.to_owned(), ..difference.clone() });
+        }
+    }
+    entries
 }
 
 /// Returns for how many milliseconds Kafka keeps a tombstone, or `None` if the topic is not compacted.
@@ -99,4 +125,50 @@ fn request(resource_type: i8, names: &[String]) -> DescribeConfigsRequest {
         configuration_keys: None,
     };
     DescribeConfigsRequest { resources: names.iter().map(resource).collect(), ..Default::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const UNLIMITED: &str = "9223372036854775807";
+    const STATIC_OF_BROKER: i8 = 4;
+
+    fn of(entries: &[(&str, &str)]) -> TopicSettings {
+        let entry = |&(name, value): &(&str, &str)| DescribeConfigsResourceResult {
+            name: name.to_owned(),
+            value: Some(value.to_owned()),
+            config_source: STATIC_OF_BROKER,
+            ..Default::default()
+        };
+        TopicSettings::of(entries.iter().map(entry).collect())
+    }
+
+    #[test]
+    fn a_topic_accepts_the_timestamps_that_an_older_kafka_did() {
+        let [before, after] = TIME_LIMITS;
+        let cases: [(&[_], _); 4] = [
+            (&[(TIME_DIFFERENCE, UNLIMITED)], [None, Some(UNLIMITED)]),
+            (&[(TIME_DIFFERENCE, "60000")], [Some("60000"), Some("60000")]),
+            (&[(before, "5"), (TIME_DIFFERENCE, "60000"), (after, UNLIMITED)], [Some("5"), Some("60000")]),
+            (&[(before, UNLIMITED), (after, "3600000")], [None, None]),
+        ];
+        for (entries, expected) in cases {
+            let TopicSettings { overrides, unsupported } = of(entries);
+            assert_eq!(
+                TIME_LIMITS.map(|name| overrides.get(name).map(String::as_str)),
+                expected,
+                "{entries:?}"
+            );
+            assert_eq!(unsupported, [""; 0]);
+        }
+    }
+
+    #[test]
+    fn only_a_record_format_that_cannot_move_is_reported() {
+        for (version, is_reported) in [("0.10.2-IV0", true), ("0.11.0", false), ("2.6-IV0", false)] {
+            let settings = of(&[("message.format.version", version)]);
+            assert_eq!(!settings.unsupported.is_empty(), is_reported, "{version}");
+        }
+    }
 }
