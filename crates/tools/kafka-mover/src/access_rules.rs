@@ -227,7 +227,12 @@ pub(crate) async fn users_without_password(kafka: &Kafka, admin: &Admin) -> Resu
     let request = DescribeUserScramCredentialsRequest { users: Some(Vec::new()) };
     let answer: DescribeUserScramCredentialsResponse =
         match kafka.call_any(Api::DescribeUserScramCredentials, &request).await {
-            Err(MoveError::TooOld { .. }) => return Ok(None),
+            Err(MoveError::TooOld { .. }) => {
+                return Ok(Some(
+                    "passwords cannot move, and Kafka before 2.7 does not name the users who have one"
+                        .to_owned(),
+                ));
+            }
             answer => answer?,
         };
     if let Err(error) = check(answer.error_code, || "list their users".to_owned()) {

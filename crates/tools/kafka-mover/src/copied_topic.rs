@@ -7,6 +7,7 @@ use highwater_partition::state_with_gaps;
 use highwater_records::Batch;
 use highwater_types::{ConfigOverrides, Offset, PartitionId, Term, TimestampMs};
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use crate::batches::EPOCH;
 
@@ -48,6 +49,13 @@ pub(crate) struct Cursor {
     /// The time for a placeholder, so that retention treats it like the record before it.
     pub(crate) last_time_ms: i64,
     has_gaps: bool,
+}
+
+impl CopiedTopic {
+    /// An upgrade of Kafka gives an id to each topic that had none.
+    pub(crate) fn may_be_of(&self, kafka_id: Uuid) -> bool {
+        [kafka_id, Uuid::nil()].iter().any(|id| self.kafka_id == id.to_string())
+    }
 }
 
 impl CopiedPartition {

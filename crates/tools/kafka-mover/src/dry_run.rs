@@ -1,11 +1,13 @@
 //! Finds what cannot move. Writes nothing: not to Kafka, to the bucket or to Highwater.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use highwater_types::Offset;
 
 use crate::fetch::ONE_BATCH_BYTES;
 use crate::folder::Folder;
 use crate::mover::Situation;
 use crate::pass::CONCURRENT_PARTITIONS;
+use crate::survey::Partition;
 use crate::{MoveError, Mover, Report};
 
 impl Mover {
@@ -26,16 +28,19 @@ impl Mover {
         Ok(())
     }
 
-    /// Reads one batch of each topic. The survey needs no right to read, and looks at no record.
+    /// Reads the first and the last batch of one partition of each topic. The survey needs no right to read, and looks at no record.
     async fn unreadable_topics(&self, situation: &Situation<'_>) -> Result<Vec<String>, MoveError> {
         let filled = situation.unmoved().into_iter().filter_map(|name| {
             situation.survey.topics[name].partitions.iter().find(|it| it.start < it.stable_end)
         });
-        let reads =
-            stream::iter(filled).map(async |it| match it.fetch(&self.kafka, it.start, ONE_BATCH_BYTES).await {
-                Err(error) if error.is_passing() => Err(error),
-                read => Ok(read.err().map(|error| error.to_string())),
-            });
+        let read_ends = async |it: &Partition| {
+            it.fetch(&self.kafka, it.start, ONE_BATCH_BYTES).await?;
+            it.fetch(&self.kafka, Offset(it.stable_end.0 - 1), ONE_BATCH_BYTES).await
+        };
+        let reads = stream::iter(filled).map(async |it| match read_ends(it).await {
+            Err(error) if error.is_passing() => Err(error),
+            read => Ok(read.err().map(|error| error.to_string())),
+        });
         let problems: Vec<_> = reads.buffered(CONCURRENT_PARTITIONS).try_collect().await?;
         Ok(problems.into_iter().flatten().collect())
     }

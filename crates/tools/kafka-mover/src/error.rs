@@ -53,7 +53,7 @@ pub enum MoveError {
     #[error("Kafka has not answered for {what}")]
     NoAnswer { what: String },
     #[error(
-        "{partition}, offset {offset}: {reason}; delete the records up to there in Kafka, or leave the topic out with --topics"
+        "{partition}, offset {offset}: {reason}; {}, or leave the topic out with --topics", remedy(.reason)
     )]
     Record { partition: String, offset: Offset, reason: RecordsError },
     #[error(transparent)]
@@ -95,6 +95,15 @@ impl MoveError {
 /// Fails unless Kafka's error code is 0. `what` completes "Kafka refuses to".
 pub(crate) fn check(code: i16, what: impl FnOnce() -> String) -> Result<(), MoveError> {
     if code == Kafka::None.code() { Ok(()) } else { Err(MoveError::Kafka { what: what(), code }) }
+}
+
+fn remedy(reason: &RecordsError) -> &'static str {
+    match reason {
+        RecordsError::UnsupportedMagic { .. } => {
+            "copy this topic with MirrorMaker, or raise its message.format.version and wait until all older records are gone"
+        }
+        _ => "delete the records up to there in Kafka",
+    }
 }
 
 fn explained(code: i16) -> String {

@@ -78,7 +78,7 @@ impl Mover {
         now.ignore_late_markers(&self.kafka, situation.folder, &existing).await?;
         let (copies, mut changed, mut what) = (situation.folder.topics.borrow(), Vec::new(), STILL_IN_USE);
         for (name, topic) in &now.topics {
-            let copy = copies.get(name).filter(|copy| copy.kafka_id == topic.id.to_string());
+            let copy = copies.get(name).filter(|copy| copy.may_be_of(topic.id));
             let copied = copy.into_iter().flat_map(|copy| &copy.partitions).map(|partition| partition.next());
             if !copied.eq(topic.partitions.iter().map(|partition| partition.end)) {
                 changed.push(format!("{name} has changed since it was copied"));
