@@ -49,7 +49,7 @@ def test_records_keep_their_offsets_and_a_group_goes_on_where_it_was(directory, 
     assert nodes.json(move(kafka, directory, "--verify"))["compared_records"] == 11
     assert "open transaction" in nodes.attempt(move(kafka, directory, "--finish")).stderr
     assert nodes.json("topic list") == nodes.json("group list") == []
-    assert nodes.status()["partitions"] > 0, "the coordinators were not elected before the clients' pause"
+    wait_for("the coordinators exist before the clients' pause", lambda: nodes.status()["partitions"])
 
     writer.commit_transaction()
     kafka.run("topic delete-records trimmed --partition 0 --before 4 --yes")

@@ -18,6 +18,8 @@ use crate::survey::Survey;
 pub(crate) const CONCURRENT_GROUPS: usize = 16;
 /// The leaders of its partitions are the coordinators.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// Exists in Highwater for a moment, at the end of a pass.
+const FIRST_GROUP: &str = "highwater-kafka-move";
 /// The states of a group without members.
 const IDLE: [&str; 2] = ["Empty", "Dead"];
 /// The protocol types of groups that read topics. The workers of Connect or of a registry only share their tasks.
@@ -80,11 +82,14 @@ impl Groups {
         Ok(groups)
     }
 
-    /// Makes a new cluster elect its coordinators now, instead of while the clients are stopped. An empty commit does that,
-    /// and creates no group.
+    /// Makes a new cluster elect its coordinators now, instead of while the clients are stopped. Its first group does that.
     pub(crate) async fn start_coordinators(admin: &Admin) {
-        // The real commit reports what is wrong.
-        drop(admin.commit_offsets("highwater-kafka-move", &[]).await);
+        // A commit must name a partition, which need not exist.
+        let commit = OffsetCommit::new(TopicPartition::new(FIRST_GROUP, PartitionIndex(0)), Offset::ZERO);
+        // This only saves time. The commits of `--finish` report what is wrong.
+        if admin.commit_offsets(FIRST_GROUP, &[commit]).await.is_ok() {
+            drop(admin.delete_group(FIRST_GROUP).await);
+        }
     }
 
     /// Says why the offsets could still change (M1).
