@@ -28,6 +28,7 @@ BATCH_BYTES = 16 << 10
 # What the clients write between the last pass and their stop.
 LAST_TRAFFIC = ["-rate=2000", "-for=5s"]
 COPY_SECONDS_MAX = 900
+WITH_CRC = {"AWS_CHECKSUM_ALGORITHM": "crc64nvme", "AWS_UNSIGNED_PAYLOAD": "true"}
 
 
 @dataclass(frozen=True)
@@ -45,6 +46,7 @@ class Turn:
     topic: str
     nodes: BucketCluster
     bucket_url: str
+    bucket_variables: dict[str, str]
 
     @property
     def highwater(self) -> Cluster:
@@ -75,13 +77,15 @@ def move(servers: Servers, lengths: Lengths) -> Iterator[str]:
         kafka_load(topic, kafka, "-create", "-partitions", PARTITIONS)
         kafka_load(topic, kafka, "-fill", mebibytes * RECORDS_PER_MIB, "-batch", BATCH_BYTES)
 
-    def measure(copy: Callable[[Turn], Figures], topic: str, bucket: type[Directory]) -> Figures:
-        with new_turn(servers, next(numbers), kafka, topic, bucket) as turn:
+    def measure(copy: Callable[[Turn], Figures], topic: str, bucket: type[Directory], variables: dict[str, str]) -> Figures:
+        with new_turn(servers, next(numbers), kafka, topic, bucket, variables) as turn:
             return copy(turn)
 
-    buckets = {"a directory": Directory} | ({"MinIO": Minio} if shutil.which("minio") else {})
-    turns = [partial(measure, mirror, "large", Directory)]
-    turns += [partial(measure, run_mover, topic, bucket) for bucket in buckets.values() for topic in ["small", "large"]]
+    buckets: dict[str, tuple[type[Directory], dict[str, str]]] = {"a directory": (Directory, {})}
+    if shutil.which("minio"):
+        buckets |= {"MinIO": (Minio, {}), "MinIO, with CRC-64": (Minio, WITH_CRC)}
+    turns = [partial(measure, mirror, "large", Directory, {})]
+    turns += [partial(measure, run_mover, topic, *bucket) for bucket in buckets.values() for topic in ["small", "large"]]
     results: list[list[Figures]] = [[] for _ in turns]
     for number in range(rounds):
         for place in order_of_turns(len(turns), number):
@@ -99,15 +103,17 @@ def move(servers: Servers, lengths: Lengths) -> Iterator[str]:
 
 
 @contextmanager
-def new_turn(servers: Servers, number: int, kafka: Cluster, topic: str, kind: type[Directory]) -> Iterator[Turn]:
+def new_turn(
+    servers: Servers, number: int, kafka: Cluster, topic: str, kind: type[Directory], variables: dict[str, str],
+) -> Iterator[Turn]:
     folder = servers.folder / f"turn-{number}"
     with ExitStack() as cleanup:
         bucket = kind(folder)
         cleanup.callback(shutil.rmtree, folder / "store")
         cleanup.callback(bucket.stop)
-        nodes = BucketCluster(folder, [bucket.url] * 3, binary=servers.programs / "highwater")
+        nodes = BucketCluster(folder, [bucket.url] * 3, variables, binary=servers.programs / "highwater")
         cleanup.callback(nodes.destroy)
-        turn = Turn(kafka, topic, cleanup.enter_context(nodes), bucket.url)
+        turn = Turn(kafka, topic, cleanup.enter_context(nodes), bucket.url, variables)
         # What the previous turn has left in the page cache would slow down this one.
         os.sync()
         wait_until_quiet([kafka, turn.highwater])
@@ -120,7 +126,7 @@ def run_mover(turn: Turn) -> Figures:
         """Returns the command's peak memory."""
         source = ["--from", turn.kafka.addresses("kafka"), "--bucket", turn.bucket_url, "--topics", turn.topic]
         command = turn.nodes.command("kafka move", *source, *options)
-        with subprocess.Popen(command, stdout=subprocess.DEVNULL, env=inherited_environment() | KEYS) as mover:
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL, env=inherited_environment() | KEYS | turn.bucket_variables) as mover:
             _, status, usage = os.wait4(mover.pid, 0)
         if status != 0:
             raise Failure(f"{' '.join(command)} ended with status {os.waitstatus_to_exitcode(status)}")

@@ -124,6 +124,22 @@ async fn an_upload_has_the_signed_checksum_that_object_lock_needs() {
 }
 
 #[tokio::test]
+async fn two_variables_replace_both_uses_of_sha_256_with_a_signed_crc() {
+    let (address, server) = serve(vec![(200, String::new())]).await;
+    let variables = [("AWS_CHECKSUM_ALGORITHM", "crc64nvme"), ("AWS_UNSIGNED_PAYLOAD", "true")];
+    open(&format!("http://{address}"), &variables).put("a", vec!["123456789".into()]).await.unwrap();
+    let head = server.await.unwrap().unwrap().remove(0);
+    assert!(
+        head.contains("x-amz-checksum-crc64nvme: rosUhgp5mIg=") && head.contains(";x-amz-checksum-crc64nvme;"),
+        "{head}"
+    );
+    assert!(
+        head.contains("x-amz-content-sha256: UNSIGNED-PAYLOAD") && !head.contains("checksum-sha256"),
+        "{head}"
+    );
+}
+
+#[tokio::test]
 async fn the_proxy_gets_each_request_with_its_login_unless_the_store_is_an_exception() {
     // One server plays both. Only a request to a proxy has the whole address.
     let (address, server) = serve(vec![(200, String::new()); 2]).await;
