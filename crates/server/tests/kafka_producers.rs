@@ -9,6 +9,7 @@ use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
 };
 use highwater_kafka_wire::{Api, ErrorCode};
+use highwater_proto::v1;
 use highwater_records::BatchBuilder;
 use highwater_types::{Clock as _, ProducerEpoch, ProducerId, Sequence, SystemClock, TimestampMs};
 
@@ -127,6 +128,44 @@ async fn a_gap_behind_a_passing_refusal_is_retried_and_only_a_lasting_one_is_out
     assert_eq!([send(2).await, send(3).await], [ErrorCode::NotEnoughReplicas.code(); 2]);
     assert_eq!(send(2).await, ErrorCode::OutOfOrderSequenceNumber.code(), "the retries began without 1");
     assert_eq!([send(1).await, send(2).await, send(3).await], [0; 3]);
+}
+
+/// When the old leader refuses a batch, librdkafka can send the next one to the new leader before it has queued the retry.
+#[tokio::test(start_paused = true)]
+async fn a_batch_that_overtakes_a_retry_at_a_new_leader_is_sent_again() {
+    let (_cluster, nodes) = SimulatedCluster::start().await;
+    nodes[0].create("orders", 1).await;
+    let lead = async |to_node_id| {
+        let transfer =
+            v1::TransferLeaderRequest { topic: "orders".to_owned(), to_node_id, ..Default::default() };
+        nodes[0].admin().transfer_leader(transfer).await.expect("it leads");
+    };
+    let mut client = nodes[0].kafka_client();
+    let mut send =
+        async |producer, sequence| produce(&mut client, &batch_at(NOW, producer, 0, sequence)).await.error_code;
+    let (again, elsewhere) = (ErrorCode::NotEnoughReplicas.code(), ErrorCode::NotLeaderOrFollower.code());
+    // What node 1 has refused as a follower, or in an earlier term, does not make a batch the producer's oldest.
+    let [never_refused, refused_by_follower, refused_earlier, unknown] = [5, 6, 7, 8];
+    lead(2).await;
+    lead(1).await;
+    for producer in [never_refused, refused_by_follower, refused_earlier] {
+        eventually("node 1 takes batches", async || send(producer, 0).await == 0).await;
+    }
+    assert_ne!(send(refused_earlier, 2).await, 0);
+    lead(2).await;
+    for producer in [refused_by_follower, unknown] {
+        assert_eq!(send(producer, 2).await, elsewhere);
+    }
+    lead(1).await;
+    eventually("node 1 takes batches", async || send(never_refused, 0).await == 0).await;
+
+    let mut answers = Vec::new();
+    for producer in [never_refused, refused_by_follower, refused_earlier, unknown] {
+        answers.push([send(producer, 2).await, send(producer, 1).await, send(producer, 2).await]);
+    }
+    assert_eq!(answers, [[again, 0, 0]; 4]);
+    let lasting_gap = [send(never_refused, 9).await, send(never_refused, 9).await];
+    assert_eq!(lasting_gap, [again, ErrorCode::OutOfOrderSequenceNumber.code()]);
 }
 
 #[tokio::test]

@@ -12,7 +12,7 @@ use highwater_broker::{
     BrokerError, EndWatcher, Fetch, FetchOutcome, Fetched, FirstSequence, InTransaction, Location, Partitions,
     ProduceData, Submission, TopicRef,
 };
-use highwater_types::{NodeId, Offset, PartitionIndex};
+use highwater_types::{NodeId, Offset, PartitionIndex, Term};
 use tokio::time::Instant;
 
 use crate::access::Rights;
@@ -63,6 +63,12 @@ impl Session {
     /// Returns the first offset of a replica on this node, if there is one and the client may write to it.
     pub fn log_start(&self, topic: &TopicRef, index: PartitionIndex) -> Option<Offset> {
         self.broker.partitions().log_start(topic, index).filter(|_| self.rights.may(to::Produce, &topic.name))
+    }
+
+    /// See [`Location::term_after_other_leader`]. Also `None` if the client may not write to the partition.
+    pub fn term_after_other_leader(&self, topic: &TopicRef, index: PartitionIndex) -> Option<Term> {
+        let term = self.broker.partitions().locate_here(topic, index).term_after_other_leader();
+        term.filter(|_| self.rights.may(to::Produce, &topic.name))
     }
 
     /// Waits until the client's quota allows the next response with records.

@@ -41,8 +41,9 @@ const HELD_BATCHES_MIN: usize = 8;
 const ENLISTS_SINCE: i16 = 12;
 /// Reason for rejecting a batch that is not allowed to be its producer's first one.
 const NOT_FIRST: &str = "the partition does not know this producer, and an earlier batch may still be missing; send the batches again, in order";
-/// Reason for rejecting a batch whose predecessor is still to be retried.
-const AFTER_REJECTED: &str = "an earlier batch of this producer was refused; send the batches again, in order";
+/// Reason for rejecting a batch whose predecessor may still be retried.
+const OVERTAKES: &str =
+    "an earlier batch of this producer has not been stored; send the batches again, in order";
 /// Reason for rejecting all batches of a topic.
 const NOT_ALLOWED: &str = "the user has no right to write to this topic, or to use this transactional id";
 
@@ -204,8 +205,11 @@ impl Handler {
             }
             Some(producer) => {
                 call.wait_for_earlier_produces().await;
-                let had_other_leader = location.may_have_had_other_leader();
-                self.rejected_producers.lock().first_sequence(producer, &topic.name, index, had_other_leader)
+                let term = location.term_after_other_leader();
+                match self.rejected_producers.lock().may_overtake(producer, &topic.name, index, term) {
+                    true => FirstSequence::Zero,
+                    false => FirstSequence::Any,
+                }
             }
         };
         partition.submit(batch, first, deadline)
@@ -241,10 +245,10 @@ impl Handler {
         endpoints: &mut Vec<NodeEndpoint>,
     ) -> PartitionProduceResponse {
         let SubmittedBatch { index, producer, state } = batch;
-        let note_rejection = |topic: &str| {
+        let note_rejection = |topic: &str, term| {
             producer
                 .into_iter()
-                .for_each(|producer| self.rejected_producers.lock().add(producer, topic, index));
+                .for_each(|producer| self.rejected_producers.lock().add(producer, topic, index, term));
         };
         let (topic, mut error) = match state {
             BatchState::Waiting(..) => {
@@ -256,18 +260,23 @@ impl Handler {
             },
             BatchState::Failed(topic, error) => (topic, error),
             BatchState::Invalid(code, reason) => {
-                note_rejection(if code == Kafka::UnknownTopicId { UNKNOWN_TOPIC } else { name });
+                note_rejection(if code == Kafka::UnknownTopicId { UNKNOWN_TOPIC } else { name }, None);
                 return failed(index, code, reason.to_owned());
             }
         };
-        let follows_rejected = producer
-            .and_then(|batch| self.rejected_producers.lock().follows_rejected(batch, &topic.name, index));
-        note_rejection(&topic.name);
+        // Only a leader checks sequences. After any other error, the client may turn to another node.
+        let term = match error.code {
+            ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducerId => {
+                call.session.term_after_other_leader(&topic, partition_index(index))
+            }
+            _ => None,
+        };
+        let may_overtake = producer
+            .is_some_and(|batch| self.rejected_producers.lock().may_overtake(batch, &topic.name, index, term));
+        note_rejection(&topic.name, term);
         Box::pin(self.wait_for_successor(&mut error)).await;
         let (code, reason) = match error.code {
-            ErrorCode::OutOfOrderSequence if follows_rejected == Some(true) => {
-                (errors::SEND_AGAIN, AFTER_REJECTED.to_owned())
-            }
+            ErrorCode::OutOfOrderSequence if may_overtake => (errors::SEND_AGAIN, OVERTAKES.to_owned()),
             ErrorCode::UnknownProducerId => (errors::produce_code(&error), NOT_FIRST.to_owned()),
             _ => (errors::produce_code(&error), error.to_string()),
         };

@@ -14,13 +14,15 @@
 //! sequence   70        71                  70                    71
 //!            rejected  follows 70: waits   a retry: may be first continues the sequence
 //! ```
+//!
+//! A change of the leader is the exception. The earlier batch may still be on its way to the old leader, or librdkafka may
+//! not have queued its retry yet. A new leader therefore relies only on a sequence that it has rejected in its own term.
 
 use std::collections::BTreeMap;
 
-use highwater_gateway::FirstSequence;
 use highwater_records::BatchHeader;
 use highwater_types::limits::KAFKA_REJECTED_PRODUCERS_MAX;
-use highwater_types::{ProducerEpoch, ProducerId, Sequence};
+use highwater_types::{ProducerEpoch, ProducerId, Sequence, Term};
 
 /// Stands for the topic of a batch whose topic id is unknown. It may be any topic that was created again.
 pub(crate) const UNKNOWN_TOPIC: &str = "";
@@ -49,47 +51,49 @@ impl ProducerBatch {
 
 type Key = (ProducerId, ProducerEpoch, i32, String);
 
-/// The sequence that this node has last rejected, for each producer and partition. Topics are identified by their
+#[derive(Debug, Clone, Copy)]
+struct Rejection {
+    sequence: Sequence,
+    /// The term in which this node has rejected the batch for its sequence, after another leader.
+    term: Option<Term>,
+}
+
+/// The batch that this node has last rejected, for each producer and partition. Topics are identified by their
 /// names, which outlast a deletion.
 #[derive(Debug, Default)]
 pub(crate) struct RejectedProducers {
-    recent: BTreeMap<Key, Sequence>,
+    recent: BTreeMap<Key, Rejection>,
     /// Replaced by `recent` when that is full, so that the oldest rejections are forgotten first.
-    older: BTreeMap<Key, Sequence>,
+    older: BTreeMap<Key, Rejection>,
 }
 
 impl RejectedProducers {
-    /// Remembers a rejected batch.
-    pub(crate) fn add(&mut self, batch: ProducerBatch, topic: &str, partition: i32) {
+    /// Remembers a rejected batch. See [`Rejection::term`].
+    pub(crate) fn add(&mut self, batch: ProducerBatch, topic: &str, partition: i32, term: Option<Term>) {
         if self.recent.len() >= KAFKA_REJECTED_PRODUCERS_MAX {
             self.older = std::mem::take(&mut self.recent);
         }
-        self.recent.insert((batch.producer, batch.epoch, partition, topic.to_owned()), batch.sequence);
+        let rejection = Rejection { sequence: batch.sequence, term };
+        self.recent.insert((batch.producer, batch.epoch, partition, topic.to_owned()), rejection);
     }
 
-    /// Returns where the producer of a batch may start. All earlier batches on its connection must have their
-    /// outcomes. If the partition has had another leader, an earlier batch may still be on its way there, so only a
-    /// retry can be first.
-    pub(crate) fn first_sequence(
+    /// Returns whether the producer may still retry an earlier batch. All earlier batches on its connection must have
+    /// their outcomes. `term` is the partition's, or `None` if it has had no other leader.
+    pub(crate) fn may_overtake(
         &self,
         batch: ProducerBatch,
         topic: &str,
         partition: i32,
-        had_other_leader: bool,
-    ) -> FirstSequence {
-        match self.follows_rejected(batch, topic, partition).unwrap_or(had_other_leader) {
-            true => FirstSequence::Zero,
-            false => FirstSequence::Any,
-        }
-    }
-
-    /// Returns whether a batch comes after the one that was rejected last, or `None` if none was.
-    pub(crate) fn follows_rejected(&self, batch: ProducerBatch, topic: &str, partition: i32) -> Option<bool> {
+        term: Option<Term>,
+    ) -> bool {
         let rejected = |topic: &str| {
             let key = (batch.producer, batch.epoch, partition, topic.to_owned());
             self.recent.get(&key).or_else(|| self.older.get(&key))
         };
-        rejected(topic).or_else(|| rejected(UNKNOWN_TOPIC)).map(|last| follows(batch.sequence, *last))
+        match rejected(topic).or_else(|| rejected(UNKNOWN_TOPIC)) {
+            Some(last) if term.is_none() || last.term == term => follows(batch.sequence, last.sequence),
+            _ => term.is_some(),
+        }
     }
 }
 
@@ -100,7 +104,6 @@ fn follows(sequence: Sequence, other: Sequence) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::FirstSequence::{Any, Zero};
     use super::*;
 
     fn batch(producer: i64, sequence: i32) -> ProducerBatch {
@@ -117,23 +120,23 @@ mod tests {
         for (rejected_as, first, next) in [("orders", 70, 71), (UNKNOWN_TOPIC, 70, 71), ("orders", i32::MAX, 1)]
         {
             let mut rejected = RejectedProducers::default();
-            rejected.add(batch(1, first), rejected_as, 0);
-            let verdict = |batch, partition| rejected.first_sequence(batch, "orders", partition, false);
-            assert_eq!((verdict(batch(1, next), 0), verdict(batch(1, first), 0)), (Zero, Any));
-            assert_eq!((verdict(batch(1, next), 1), verdict(batch(2, next), 0)), (Any, Any));
+            rejected.add(batch(1, first), rejected_as, 0, None);
+            let overtakes = |batch, partition| rejected.may_overtake(batch, "orders", partition, None);
+            assert!(overtakes(batch(1, next), 0) && !overtakes(batch(1, first), 0));
+            assert!(!overtakes(batch(1, next), 1) && !overtakes(batch(2, next), 0));
         }
     }
 
     #[test]
     fn after_another_leader_only_a_retry_can_be_first_however_many_were_rejected_before() {
-        let mut rejected = RejectedProducers::default();
+        let (mut rejected, term) = (RejectedProducers::default(), Some(Term(2)));
         for producer in 1..=3 * KAFKA_REJECTED_PRODUCERS_MAX as i64 {
-            rejected.add(batch(producer, 5), "orders", 0);
+            rejected.add(batch(producer, 5), "orders", 0, term);
         }
-        assert_eq!(rejected.first_sequence(batch(0, 70), "orders", 0, true), Zero);
-        rejected.add(batch(0, 70), "orders", 0);
-        rejected.add(batch(1, 5), "orders", 0);
-        assert_eq!(rejected.first_sequence(batch(0, 70), "orders", 0, true), Any);
+        assert!(rejected.may_overtake(batch(0, 70), "orders", 0, term));
+        rejected.add(batch(0, 70), "orders", 0, term);
+        rejected.add(batch(1, 5), "orders", 0, term);
+        assert!(!rejected.may_overtake(batch(0, 70), "orders", 0, term));
         assert!(rejected.recent.len() + rejected.older.len() <= 2 * KAFKA_REJECTED_PRODUCERS_MAX);
     }
 }

@@ -43,12 +43,10 @@ impl Location {
         self.local.as_ref().is_ok_and(|route| route.partition.knows_producer(producer))
     }
 
-    /// Returns whether another node may have led the partition, and may still have to reject batches for it.
-    pub fn may_have_had_other_leader(&self) -> bool {
-        self.local.as_ref().is_ok_and(|route| {
-            let status = route.partition.status();
-            status.term > FIRST_TERM && status.voters.iter().flatten().nth(1).is_some()
-        })
+    /// Returns the term, if another node may have led the partition before, and may still have to reject batches for it.
+    pub fn term_after_other_leader(&self) -> Option<Term> {
+        let status = self.local.as_ref().ok()?.partition.status();
+        (status.term > FIRST_TERM && status.voters.iter().flatten().nth(1).is_some()).then_some(status.term)
     }
 }
 
