@@ -96,6 +96,7 @@ mod stalled_disk;
 mod strangers;
 mod streams;
 mod take_leases;
+mod topic_restores;
 mod topics;
 mod transactions;
 mod true_ends;

@@ -37,7 +37,7 @@ mod upload_tails;
 mod verify;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -89,6 +89,7 @@ pub struct Backups {
     wanted: Mutex<Option<schedule_points::WantedPoint>>,
     point_wanted: Notify,
     checks: complete_points::Checks,
+    decoded: Mutex<Vec<(Weak<RestorePoint>, MetadataImage)>>,
     standby: Mutex<Standby>,
 }
 
@@ -124,6 +125,7 @@ impl Backups {
             wanted: Mutex::default(),
             point_wanted: Notify::new(),
             checks: Mutex::default(),
+            decoded: Mutex::default(),
             standby: Mutex::default(),
         }
     }
@@ -211,6 +213,16 @@ impl Backups {
             _ => {}
         }
         problems.extend(problem.map(|problem| (work, problem)));
+    }
+
+    /// Decodes a point only once while the archive keeps it. A move from Kafka asks several times for each topic.
+    fn cached_metadata_of(&self, point: &Arc<RestorePoint>) -> Result<MetadataImage, BrokerError> {
+        let mut decoded = self.decoded.lock();
+        decoded.retain(|(known, _)| known.strong_count() > 0);
+        if let Some((_, saved)) = decoded.iter().find(|(known, _)| known.as_ptr() == Arc::as_ptr(point)) {
+            return Ok(saved.clone());
+        }
+        metadata_of(point).inspect(|saved| decoded.push((Arc::downgrade(point), saved.clone())))
     }
 }
 

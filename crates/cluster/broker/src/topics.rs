@@ -15,8 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_controller::{
-    ChangedDefaults, FeatureLevel, MetadataCommand, MetadataError, MetadataImage, NodeMode, PartitionPhase,
-    TopicRecord, place,
+    ChangedDefaults, FeatureLevel, MetadataCommand, MetadataError, MetadataImage, NodeMode, TopicRecord, place,
 };
 use highwater_types::limits::{PARTITIONS_PER_TOPIC_MAX, PARTITIONS_READY_WAIT_MS};
 use highwater_types::topic_config::CleanupPolicy;
@@ -166,7 +165,8 @@ impl Topics {
         answer_by: Instant,
     ) -> Result<AddedPartitions, BrokerError> {
         let mut images = self.cluster.watch();
-        let settled = images.wait_for(|image| image.topic(topic).is_none_or(|topic| creating(topic) == 0));
+        let settled =
+            images.wait_for(|image| image.topic(topic).is_none_or(|topic| topic.creating_count() == 0));
         tokio::select! {
             biased;
             // Ignore a timeout, because the remaining partitions are counted below.
@@ -176,7 +176,7 @@ impl Topics {
         let image = self.cluster.image();
         match image.topic(topic) {
             Some(topic) => {
-                Ok(AddedPartitions { metadata_version: image.version().0, pending: creating(topic) })
+                Ok(AddedPartitions { metadata_version: image.version().0, pending: topic.creating_count() })
             }
             None => {
                 let message = "the topic was deleted while its partitions came up";
@@ -331,12 +331,6 @@ fn not_internal(topic: &Arc<TopicRecord>) -> Result<&Arc<TopicRecord>, BrokerErr
 fn answer_by(wait_max: Option<Duration>) -> Instant {
     let wait = Duration::from_millis(PARTITIONS_READY_WAIT_MS);
     Instant::now() + wait_max.map_or(wait, |max| wait.min(max))
-}
-
-/// Counts the partitions of a topic that have not been initialized yet.
-fn creating(topic: &TopicRecord) -> u32 {
-    let creating = topic.partitions.iter().filter(|partition| partition.phase == PartitionPhase::Creating);
-    u32::try_from(creating.count()).unwrap_or(u32::MAX)
 }
 
 pub(crate) fn refused(error: &MetadataError) -> BrokerError {

@@ -5,7 +5,7 @@ use highwater_types::{ConfigOverrides, PartitionIndex, TimestampMs, TopicConfig,
 
 use crate::RestoredFrom;
 use crate::error::MetadataError;
-use crate::partition::PartitionRecord;
+use crate::partition::{PartitionPhase, PartitionRecord};
 
 /// An existing topic. A topic that is deleted and re-created gets a new id.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +33,12 @@ impl TopicRecord {
     /// Returns the number of partitions.
     pub fn partition_count(&self) -> u32 {
         u32::try_from(self.partitions.len()).expect("partitions per topic are bounded")
+    }
+
+    /// Returns the number of partitions that have not had a leader yet.
+    pub fn creating_count(&self) -> u32 {
+        let creating = self.partitions.iter().filter(|partition| partition.phase == PartitionPhase::Creating);
+        u32::try_from(creating.count()).expect("partitions per topic are bounded")
     }
 
     /// Returns the target number of replicas per partition.

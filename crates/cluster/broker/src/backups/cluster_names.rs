@@ -5,7 +5,7 @@
 use futures_util::future::BoxFuture;
 use highwater_types::{ClusterId, RestorePointId};
 
-use super::{Backups, metadata_of};
+use super::Backups;
 use crate::error::BrokerError;
 
 /// The search for a name skips a damaged point, but does not download a whole folder of them.
@@ -66,7 +66,7 @@ impl Backups {
                 Err(error) if error.lost_object().is_some() => continue,
                 found => found?,
             };
-            if let Ok(saved) = metadata_of(&point) {
+            if let Ok(saved) = self.cached_metadata_of(&point) {
                 return Ok(saved.settings().cluster_name(cluster));
             }
         }

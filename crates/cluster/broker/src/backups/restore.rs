@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use highwater_archive::{Call, PartitionEntry, RestorePoint, total_bytes};
 use highwater_controller::{
-    BackupChange, MetadataCommand, MetadataError, MetadataImage, PartitionPhase, RestoredFrom, TopicRecord,
+    BackupChange, MetadataCommand, MetadataError, MetadataImage, RestoredFrom, TopicRecord,
     plan_cluster_restore, restored_topic,
 };
 use highwater_types::limits::BATCH_BYTES_MAX;
@@ -15,7 +15,7 @@ use highwater_types::{ConfigOverrides, ErrorCode, MetadataVersion, RestorePointI
 use super::choose_point::Source;
 use super::cut::registry_of;
 use super::take_point::is_of_queue;
-use super::{Backups, PointChoice, metadata_of, unavailable};
+use super::{Backups, PointChoice, unavailable};
 use crate::error::BrokerError;
 use crate::topics::refused;
 
@@ -128,7 +128,7 @@ impl Backups {
                 users: saved.access().users.len(),
                 bytes: total_bytes(point.objects()),
                 stale_partitions: point.stale_partitions as usize,
-                pending_partitions: image.topics().map(|topic| pending_partitions_of(topic)).sum(),
+                pending_partitions: image.topics().map(|topic| topic.creating_count() as usize).sum(),
                 metadata_version: image.backup().restored_from.is_some().then_some(image.version()),
             })
         })
@@ -174,7 +174,7 @@ impl Backups {
                 stale_partitions,
                 pending_partitions: image
                     .topic_by_name(&request.new_name)
-                    .map_or(0, |topic| pending_partitions_of(topic)),
+                    .map_or(0, |topic| topic.creating_count() as usize),
                 metadata_version: Some(image.version()),
             })
         })
@@ -184,13 +184,13 @@ impl Backups {
         &self,
         id: RestorePointId,
     ) -> Result<MetadataVersion, BrokerError> {
-        let saved = metadata_of(&*self.archive()?.point(id).await?)?;
+        let saved = self.cached_metadata_of(&self.archive()?.point(id).await?)?;
         Ok(self.cluster.propose(&self.plan(&saved, id)?).await?.version)
     }
 
     async fn download_chosen(&self, id: RestorePointId) -> Result<Chosen, BrokerError> {
         let point = self.archive()?.point(id).await?;
-        let saved = metadata_of(&point)?;
+        let saved = self.cached_metadata_of(&point)?;
         let mut last_consistent = point.last_consistent;
         if let Some(earlier) = last_consistent
             && !self.list_points(Some(earlier.cluster)).await?.contains(&earlier)
@@ -322,8 +322,4 @@ fn has_settings(topic: &TopicRecord, settings: &ConfigOverrides) -> bool {
 fn stale_partitions_of(point: &RestorePoint, topic: &TopicRecord) -> usize {
     let answered = point.entries_of(topic.id).iter().filter(|entry| !entry.is_stale).count();
     topic.partitions.len().saturating_sub(answered)
-}
-
-fn pending_partitions_of(topic: &TopicRecord) -> usize {
-    topic.partitions.iter().filter(|partition| partition.phase == PartitionPhase::Creating).count()
 }
