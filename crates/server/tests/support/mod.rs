@@ -316,12 +316,17 @@ pub(crate) async fn once_led<T>(mut call: impl AsyncFnMut() -> Result<tonic::Res
         loop {
             match call().await {
                 Ok(answer) => return answer.into_inner(),
-                Err(status) => assert!(is_leaderless(&status), "{status:?}"),
+                Err(status) => assert!(is_leaderless(&status) || has_dead_leader(&status), "{status:?}"),
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     })
     .await
+}
+
+/// Until its own election, a partition still names a leader that has stopped. Each one has its election at another time.
+fn has_dead_leader(status: &Status) -> bool {
+    code(status) == "UNAVAILABLE" && status.message().ends_with("; nothing was sent")
 }
 
 /// The errors of a change of leader. The last one comes from a new leader that does not know the high watermark yet.
