@@ -3,6 +3,8 @@
 //! A restore point knows neither how far the lost cluster went on, nor which numbers other restores have used. All of them
 //! share only the time. So the numbers come from the clock, at a rate that no cluster keeps up with.
 
+use std::time::Duration;
+
 use highwater_types::{ProducerId, Term, TimestampMs};
 
 use crate::{MetadataVersion, RestoredFrom};
@@ -28,6 +30,14 @@ const VERSIONS_SKIPPED: u64 = 1_000_000;
 pub struct RestoreTime(pub TimestampMs);
 
 impl RestoreTime {
+    /// A restore waits this long before it reads the clock, because an earlier restore may have used the present tick.
+    pub fn until_next_tick(self) -> Duration {
+        let Self(TimestampMs(at_ms)) = self;
+        Duration::from_millis(
+            (TICK_MS - at_ms.saturating_sub(FIRST_TICK_MS).rem_euclid(TICK_MS)).unsigned_abs(),
+        )
+    }
+
     /// Returns the term that separates the lives of a cluster. Its leaders have higher ones after the restore.
     pub fn term(self) -> Term {
         Term(self.ticks().unsigned_abs())
@@ -62,5 +72,22 @@ impl RestoredFrom {
     pub fn term_after(&self, saved: Term) -> Term {
         let by_clock = self.with_cluster.map(RestoreTime::term);
         by_clock.filter(|term| *term > saved).unwrap_or(Term(saved.0 + TERMS_SKIPPED))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_that_has_waited_shares_no_number_with_one_just_before() {
+        for at_ms in (FIRST_TICK_MS + 1_000_000_000..).take(2 * TICK_MS as usize) {
+            let earlier = RestoreTime(TimestampMs(at_ms));
+            let wait_ms = earlier.until_next_tick().as_millis() as i64;
+            let later = RestoreTime(TimestampMs(at_ms + wait_ms));
+            let first_id = |time: RestoreTime| time.producer_id_after(ProducerId(0), 0).0;
+            assert_eq!(first_id(later) - first_id(earlier), PRODUCER_IDS_PER_TICK);
+            assert!(later.term() > earlier.term() && wait_ms <= TICK_MS);
+        }
     }
 }

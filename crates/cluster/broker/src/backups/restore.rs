@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use highwater_archive::{Call, PartitionEntry, RestorePoint, total_bytes};
 use highwater_controller::{
-    BackupChange, MetadataCommand, MetadataError, MetadataImage, RestoredFrom, TopicRecord,
+    BackupChange, MetadataCommand, MetadataError, MetadataImage, RestoreTime, RestoredFrom, TopicRecord,
     plan_cluster_restore, restored_topic,
 };
 use highwater_types::limits::BATCH_BYTES_MAX;
@@ -185,6 +185,7 @@ impl Backups {
         id: RestorePointId,
     ) -> Result<MetadataVersion, BrokerError> {
         let saved = self.cached_metadata_of(&self.archive()?.point(id).await?)?;
+        tokio::time::sleep(RestoreTime(self.clock.now()).until_next_tick()).await;
         Ok(self.cluster.propose(&self.plan(&saved, id)?).await?.version)
     }
 
