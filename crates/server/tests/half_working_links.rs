@@ -53,7 +53,6 @@ fn the_cluster_status_knows_each_fault_by_its_own_kind() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_links_are_too_slow_for_its_records_gives_way() {
     let (nodes, links) = three_linked_nodes().await;
-    until_healthy(&nodes[0], 3).await;
     nodes[0].create_replicated("orders", 1, 3, &[("max.message.bytes", "16777216")]).await;
     let slow = leader(&nodes, "orders", 0).await;
     let (place, witness) = (slow as usize - 1, &nodes[slow as usize % 3]);

@@ -13,7 +13,7 @@ use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_server::NodeConfig;
-use highwater_types::{NodeId, limits};
+use highwater_types::limits;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -21,7 +21,7 @@ use tonic::transport::Endpoint;
 
 use crate::support::clusters::leader;
 use crate::support::work_queues::{self, Taker};
-use crate::support::{TestNode, batch, data, fetch, http_get, produce};
+use crate::support::{TestNode, batch, data, fetch, http_get, produce, three_nodes_with};
 
 /// Opens a connection and makes one call. The client then hangs until the returned sender is dropped.
 async fn hung_connection(node: &TestNode) -> mpsc::Sender<()> {
@@ -48,14 +48,7 @@ async fn hung_connection(node: &TestNode) -> mpsc::Sender<()> {
 async fn a_hung_client_does_not_delay_the_handover_of_partitions_at_shutdown() {
     // The test ends long before this deadline.
     let patient = |config| NodeConfig { shutdown_deadline: Duration::from_secs(60 * 60), ..config };
-    let directory = || tempfile::tempdir().expect("a temporary directory");
-    let mut nodes = vec![TestNode::start_in(directory(), patient).await];
-    let seeds = vec![nodes[0].node.grpc_address().to_string()];
-    for id in 2..=3 {
-        let seeds = seeds.clone();
-        let joins = |config| patient(NodeConfig { node: NodeId(id), seeds, ..config });
-        nodes.push(TestNode::start_in(directory(), joins).await);
-    }
+    let mut nodes = three_nodes_with(patient).await;
     nodes[0].create_replicated("orders", 1, 3, &[]).await;
     let leads = leader(&nodes, "orders", 0).await;
     let place = nodes.iter().position(|node| node.node.id().0 == leads).expect("one of them");

@@ -22,7 +22,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::support::clusters::leader;
 use crate::support::group_sessions::{Session, groups, start};
-use crate::support::{TestNode, append, at, data, describe};
+use crate::support::{TestNode, append, at, data, describe, until_healthy};
 
 /// Timeout for reads in this test. It is half of the timeout for calls between nodes, so a read that waits for
 /// the hung node fails the test.
@@ -110,6 +110,7 @@ impl Scene {
         for id in 2..=3 {
             nodes.push(TestNode::join(id, &seed).await);
         }
+        until_healthy(&nodes[1], 3).await;
         nodes[1].create_replicated("orders", 3, replicas, &[]).await;
         let (mut within_reach, mut hung) = (BTreeSet::new(), BTreeSet::new());
         let mut log = nodes[1].log().await;

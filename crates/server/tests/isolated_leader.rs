@@ -140,16 +140,7 @@ async fn nobody_leads(node: &TestNode) {
 #[tokio::test]
 async fn nodes_without_a_majority_report_that_the_metadata_has_no_leader() {
     let (nodes, links) = three_linked_nodes().await;
-    let leader = soon("all vote", async {
-        loop {
-            let told = status(&nodes[0]).await;
-            if let (Some(leader), 3) = (told.controller_node_id, told.metadata_voter_ids.len()) {
-                return leader;
-            }
-            sleep(POLL).await;
-        }
-    })
-    .await;
+    let leader = eventually_some("a node leads", async || status(&nodes[0]).await.controller_node_id).await;
     let leads = |node: &TestNode| node.node.id().0 == leader;
     let cut_off = nodes.iter().position(|node| !leads(node)).expect("two follow");
     links[cut_off].cut();
@@ -171,7 +162,6 @@ async fn nodes_without_a_majority_report_that_the_metadata_has_no_leader() {
 #[tokio::test]
 async fn an_isolated_node_names_all_brokers_and_sends_its_clients_away() {
     let (nodes, links) = three_linked_nodes().await;
-    support::until_healthy(&nodes[0], 3).await;
     let mut publisher = AmqpClient::connect(&nodes[0]).await;
     links[0].cut();
     until("it notices", || nodes[0].node.broker().cluster().is_out_of_touch()).await;

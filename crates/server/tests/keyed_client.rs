@@ -7,7 +7,6 @@ use tokio::sync::watch;
 
 use crate::support::clusters::leader;
 use crate::support::peer_link::three_linked_nodes;
-use crate::support::until_healthy;
 
 const KEYS: [&str; 4] = ["ada", "bo", "cy", "dee"];
 const WRITERS_PER_KEY: usize = 2;
@@ -29,7 +28,6 @@ async fn append(topic: &KeyedTopic, key: &'static str, name: String) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writers_and_a_watch_leave_an_isolated_leader_without_a_gap_or_a_duplicate() {
     let (nodes, links) = three_linked_nodes().await;
-    until_healthy(&nodes[0], 3).await;
     nodes[0].create_replicated("accounts", 1, 3, &[("keyed", "true")]).await;
     let place = leader(&nodes, "accounts", 0).await as usize - 1;
     let client = Client::connect([nodes[place].node.grpc_address().to_string()]).expect("an address");

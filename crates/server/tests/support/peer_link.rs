@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
 use super::amqp_client::with_amqp;
-use super::{TestNode, with_kafka};
+use super::{TestNode, until_healthy, with_kafka};
 
 /// Capacity of a connection in each direction.
 const PIPE_BYTES: usize = 64 << 10;
@@ -84,7 +84,8 @@ impl Dialer for Dialled {
     }
 }
 
-/// Starts three nodes. Returns them together with their peer connections, which the test can cut.
+/// Starts three nodes. Returns them together with their peer connections, which the test can cut. On return, any
+/// one of them may fail.
 pub(crate) async fn three_linked_nodes() -> (Vec<TestNode>, Vec<PeerLink>) {
     let links: Vec<PeerLink> = (0..3).map(|_| PeerLink::default()).collect();
     let mut nodes: Vec<TestNode> = Vec::new();
@@ -93,5 +94,6 @@ pub(crate) async fn three_linked_nodes() -> (Vec<TestNode>, Vec<PeerLink>) {
         let change = |config| NodeConfig { node: NodeId(id), seeds, ..with_amqp(with_kafka(config)) };
         nodes.push(TestNode::start_on(change, async |parts| link.clone().carry_all(parts).await).await);
     }
+    until_healthy(&nodes[0], 3).await;
     (nodes, links)
 }
