@@ -8,11 +8,6 @@ use tokio_rustls::client::TlsStream;
 use crate::node::{Application, NodeTls};
 use crate::server_stream::PlainClients;
 
-/// Number of failed TLS handshakes after which this node connects without TLS. One failure is not enough: a node that
-/// is starting or stopping can also close a connection during the handshake. After a fallback, the connection stays
-/// without TLS until it ends.
-const HANDSHAKES: u32 = 2;
-
 /// A connection to another node.
 pub enum NodeConnection {
     /// A connection with TLS.
@@ -35,15 +30,21 @@ impl NodeTls {
         plain: PlainClients,
     ) -> io::Result<NodeConnection> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        for _ in 0..HANDSHAKES {
-            match self.connect(open(address).await?, host, application).await {
-                Ok(stream) => return Ok(NodeConnection::Encrypted(Box::new(stream))),
-                Err(error) if plain == PlainClients::Refused => return Err(error),
-                Err(error) => tracing::debug!(address, %error, "the TLS handshake with a node failed"),
+        match self.connect(open(address).await?, host, application).await {
+            Ok(stream) => return Ok(NodeConnection::Encrypted(Box::new(stream))),
+            Err(error) if plain == PlainClients::Refused => return Err(error),
+            Err(error) => tracing::debug!(address, %error, "the TLS handshake with a node failed"),
+        }
+        // The node may have restarted with TLS since then, and a connection stays without TLS until it ends. So open it
+        // before a second handshake: if that fails too, the process at its other end has no TLS, or is gone.
+        let fallback = open(address).await?;
+        match self.connect(open(address).await?, host, application).await {
+            Ok(stream) => Ok(NodeConnection::Encrypted(Box::new(stream))),
+            Err(error) => {
+                tracing::debug!(address, %error, "connecting to a node without TLS");
+                Ok(NodeConnection::Plain(fallback))
             }
         }
-        tracing::debug!(address, "connecting to a node without TLS");
-        open(address).await.map(NodeConnection::Plain)
     }
 }
 
@@ -61,6 +62,7 @@ mod tests {
     use highwater_types::NodeId;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
+    use tokio::task::JoinSet;
 
     use super::*;
     use crate::{Authority, PemSource, TlsFiles};
@@ -79,6 +81,21 @@ mod tests {
         NodeTls::load(&files).expect("valid certificates")
     }
 
+    /// Plays a process without TLS, which closes each connection after its first byte. Ends once `is_last` says so.
+    async fn close_after_first_byte(listener: &TcpListener, mut is_last: impl FnMut(u8) -> bool) {
+        let mut connections: JoinSet<u8> = JoinSet::new();
+        loop {
+            tokio::select! {
+                biased;
+                Some(byte) = connections.join_next() => if is_last(byte.expect("no panic")) { return },
+                accepted = listener.accept() => {
+                    let (mut io, _) = accepted.expect("a connection");
+                    connections.spawn(async move { io.read_u8().await.expect("a byte") });
+                }
+            }
+        }
+    }
+
     #[tokio::test]
     async fn a_restarting_node_gets_a_connection_with_tls() {
         let tls = node_tls();
@@ -88,9 +105,12 @@ mod tests {
         let node = tokio::spawn(async move {
             // The old process accepts the connection and exits.
             drop(listener.accept().await.expect("a connection"));
+            let (mut fallback, _) = listener.accept().await.expect("a connection");
             let (io, client) = listener.accept().await.expect("a connection");
             let mut io = node.accept(io, Some(client), Application::Peer, PlainClients::Allowed);
-            io.read_u8().await.expect("a byte")
+            let byte = io.read_u8().await.expect("a byte");
+            fallback.read_u8().await.expect_err("it is closed unused");
+            byte
         });
         let dialed = tls.dial(&address, Application::Peer, PlainClients::Allowed).await.expect("it listens");
         let NodeConnection::Encrypted(mut io) = dialed else { panic!("the connection has no TLS") };
@@ -100,19 +120,31 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_node_that_gets_tls_right_after_the_failed_handshakes_gets_no_connection_without_it() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("bound").to_string();
+        tokio::spawn(async move {
+            // The old process refuses two handshakes and exits, which closes all its connections.
+            let mut refused = 0;
+            close_after_first_byte(&listener, |_| {
+                refused += 1;
+                refused == 2
+            })
+            .await;
+            let (mut io, _) = listener.accept().await.expect("a connection");
+            io.write_u8(7).await.expect("sent");
+        });
+        let dialed = node_tls().dial(&address, Application::Peer, PlainClients::Allowed).await;
+        let Ok(NodeConnection::Plain(mut io)) = dialed else { panic!("the old process has no TLS") };
+        io.read_u8().await.expect_err("the connection has ended with the old process");
+    }
+
+    #[tokio::test]
     async fn a_node_without_tls_is_reached_only_if_that_is_allowed() {
         let tls = node_tls();
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound").to_string();
-        // Closes every connection whose first byte is that of a TLS handshake.
-        let node = tokio::spawn(async move {
-            loop {
-                let (mut io, _) = listener.accept().await.expect("a connection");
-                if io.read_u8().await.expect("a byte") == 7 {
-                    return;
-                }
-            }
-        });
+        let node = tokio::spawn(async move { close_after_first_byte(&listener, |byte| byte == 7).await });
         assert!(tls.dial(&address, Application::Peer, PlainClients::Refused).await.is_err());
         let dialed = tls.dial(&address, Application::Peer, PlainClients::Allowed).await.expect("it listens");
         let NodeConnection::Plain(mut io) = dialed else { panic!("the node has no TLS") };
