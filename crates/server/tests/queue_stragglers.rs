@@ -4,13 +4,15 @@
 use std::time::Duration;
 
 use highwater_client::{Client, NewMessage, NewQueue, QueueChange};
-use highwater_harness::{soon, until};
+use highwater_harness::{eventually_some, soon, until};
 use highwater_proto::v1;
 use highwater_types::topic_name::STRAGGLERS_TOPIC;
 
 use crate::support::clusters::leader;
 use crate::support::stragglers::{overtake, until_bounds};
-use crate::support::{TestNode, batch, code, describe, log_files, produce, three_nodes, until_healthy};
+use crate::support::{
+    TestNode, batch, code, describe, is_leaderless, log_files, produce, three_nodes, until_healthy,
+};
 
 fn connect(node: &TestNode) -> Client {
     Client::connect([node.node.grpc_address().to_string()]).expect("an address")
@@ -127,7 +129,11 @@ async fn no_node_lets_a_client_write_to_the_topic_of_the_copies() {
         until_bounds(node, STRAGGLERS_TOPIC, |_, _| true).await;
         for (name, topic_id) in [(STRAGGLERS_TOPIC, String::new()), ("", id.clone())] {
             let request = v1::ProduceRequest { topic_id, ..produce(name, 0, batch(1, 10).into_bytes()) };
-            let refused = node.log().await.produce(request).await.expect_err("it is the cluster's own topic");
+            let refused = eventually_some("the node's replica has started", async || {
+                let written = node.log().await.produce(request.clone()).await;
+                Some(written.expect_err("it is the cluster's own topic")).filter(|error| !is_leaderless(error))
+            })
+            .await;
             assert_eq!(code(&refused), "INVALID_REQUEST", "{refused}");
         }
     }
