@@ -230,7 +230,8 @@ fn recover_restores_the_cluster_from_one_survivor_and_excludes_the_lost_nodes() 
 
     for mut lost in [cluster.start(2, &[1, 3]), cluster.start(3, &[1, 2])] {
         assert_eq!(lost.wait_until_ended().expect("it is refused").code(), Some(77));
-        assert!(lost.stderr().contains("left behind"));
+        let error = lost.stderr();
+        assert!(error.contains("goes on without this node") && error.contains("lost its majority"), "{error}");
     }
     std::fs::remove_dir_all(cluster.machines.data(2)).expect("emptied");
     let _again = cluster.start(2, &[1]);
