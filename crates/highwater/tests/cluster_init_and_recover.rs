@@ -41,6 +41,12 @@ impl Cluster {
         wait_for("the node is ready", || self.readyz(node).trim() == "ready");
     }
 
+    /// Waits until any one node may fail.
+    fn wait_until_healthy(&self, node: usize) {
+        let status = self.run(node, &["cluster", "status", "--wait", "healthy", "--timeout", "120s"]);
+        assert!(status.status.success(), "{}", text(&status));
+    }
+
     /// Runs `cluster describe` against a node and returns the output.
     fn describe(&self, node: usize) -> serde_json::Value {
         let output = self.run(node, &["cluster", "describe", "--output", "json"]);
@@ -184,6 +190,7 @@ fn recover_restores_the_cluster_from_one_survivor_and_excludes_the_lost_nodes() 
         cluster.run(1, &["topic", "create", "orders", "--replication-factor", "3"]).status.success()
             || text(&cluster.run(1, &["topic", "list"])).contains("orders")
     });
+    cluster.wait_until_healthy(1);
     // With node 3 down, every acknowledged record is on both node 1 and node 2. Node 1 will be the survivor.
     nodes.remove(2).kill().expect("killed");
     let input = cluster.machines.file("records");
@@ -250,26 +257,25 @@ fn snapshots_of_all_nodes_come_back_with_the_records_that_any_of_them_has() {
         assert!(output.status.success(), "{line}: {}", text(&output));
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    let until_healthy = |node| ok(node, "cluster status --wait healthy --timeout 120s");
     let snapshot = |node| cluster.machines.file(&format!("snapshot-{node}"));
     let input = cluster.machines.file("record");
     std::fs::write(&input, "one\n").expect("written");
     ok(1, "cluster init");
     ok(1, "topic create orders");
     ok(1, "cluster set balance.enable=false");
-    until_healthy(1);
+    cluster.wait_until_healthy(1);
     nodes.push(cluster.start(4, &[1]));
     cluster.wait_until_ready(4);
     for node in 1..=3 {
         let other = node % 3 + 1;
-        until_healthy(other);
+        cluster.wait_until_healthy(other);
         nodes[node - 1].kill().expect("killed");
         ok(other, &format!("produce orders {}", input.display()));
         let copied = program("cp").arg("-a").arg(cluster.machines.data(node)).arg(snapshot(node)).status();
         assert!(copied.expect("cp runs").success());
         nodes[node - 1] = cluster.start(node, &[]);
     }
-    until_healthy(1);
+    cluster.wait_until_healthy(1);
     ok(4, "topic create late");
     drop(nodes);
     for node in 1..=3 {
@@ -291,7 +297,7 @@ fn snapshots_of_all_nodes_come_back_with_the_records_that_any_of_them_has() {
     let older = [1, 2].map(|node| cluster.start(node, &[]));
     wait_for("they wait for the third", || older[1].stderr().contains("waits for the nodes that are away"));
     let _newer = [cluster.start(3, &[]), cluster.start(4, &[1])];
-    until_healthy(1);
+    cluster.wait_until_healthy(1);
     ok(1, &format!("produce orders {}", input.display()));
     assert_eq!(ok(1, "consume orders --from earliest --until-end"), "one\n".repeat(3));
     assert_eq!(ok(4, "topic list"), ok(1, "topic list"));
