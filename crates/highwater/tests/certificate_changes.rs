@@ -41,6 +41,10 @@ fn login(cluster: &SecureCluster, more_ca: &str) -> ClientConfig {
         "worker.toml",
     ]);
     let path = cluster.folder.path().join("worker.toml");
+    for server in cluster.servers(NODES) {
+        let describe = ["topic", "describe", "orders", "--server", &server];
+        wait_for("the node knows the user", || cluster.run(Some(&path), &describe).status.success());
+    }
     let ca = fs::read_to_string(cluster.file("ca.pem")).expect("readable");
     let text = fs::read_to_string(&path).expect("readable");
     fs::write(&path, text.replace(&ca, &format!("{ca}{more_ca}"))).expect("written");

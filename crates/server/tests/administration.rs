@@ -318,10 +318,11 @@ async fn a_stuck_move_is_reported_and_cancelling_it_restores_the_previous_replic
     assert_eq!(cancelled.len(), 1);
     assert!(admin.cancel_reassignments(cancel).await.expect("nothing is left to turn").cancelled.is_empty());
     settled(&admin).await;
-    let after = partitions(&admin).await.swap_remove(0);
+    // The roles come from the leader, whose metadata may be older than that of the node that answers.
+    let votes = |replica: &v1::ReplicaDescription| replica.role() == v1::ReplicaRole::Voter;
+    let after = shown(&admin, |partition| partition.replicas.iter().all(votes)).await.swap_remove(0);
     assert_eq!(after.replica_node_ids, before.replica_node_ids);
     assert!(after.leaving_node_ids.is_empty());
-    assert!(after.replicas.iter().all(|replica| replica.role() == v1::ReplicaRole::Voter), "{after:?}");
     stop(nodes).await;
 }
 

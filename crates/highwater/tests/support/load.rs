@@ -93,7 +93,9 @@ impl Load {
             (0..PARTITIONS).map(PartitionIndex).map(|p| (p, records.history.acknowledged_end(&p))).collect()
         };
         wait_for("the consumer has read all records", || {
+            let has_ended = consuming.is_finished();
             let records = self.records();
+            assert!(!has_ended, "the consumer has ended: {}", records.history.report());
             ends.iter().all(|(partition, end)| records.history.position(reader(number), partition) >= *end)
         });
         consuming.abort();

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_harness::{HttpRequest, PATIENCE, eventually, soon, start_in_process};
+use highwater_harness::{HttpRequest, PATIENCE, eventually, eventually_some, soon, start_in_process};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
@@ -329,6 +329,9 @@ fn has_dead_leader(status: &Status) -> bool {
     code(status) == "UNAVAILABLE" && status.message().ends_with("; nothing was sent")
 }
 
+/// A node also says this for a moment after another node has created the topic.
+const UNKNOWN_TOPIC: &str = "UNKNOWN_TOPIC_OR_PARTITION";
+
 /// The errors of a change of leader. The last one comes from a new leader that does not know the high watermark yet.
 const LEADERLESS: [&str; 3] = ["NOT_LEADER", "LEADER_NOT_AVAILABLE", "OFFSET_NOT_AVAILABLE"];
 
@@ -370,7 +373,12 @@ async fn ask_for_bounds(
         queries: vec![query(v1::OffsetPlace::Earliest), query(v1::OffsetPlace::Latest)],
         ..Default::default()
     };
-    let answer = log.list_offsets(request).await.expect("answered").into_inner();
+    let answer =
+        eventually_some("the node knows the topic", async || match log.list_offsets(request.clone()).await {
+            Err(status) if code(&status) == UNKNOWN_TOPIC => None,
+            answer => Some(answer.expect("answered").into_inner()),
+        })
+        .await;
     let found = answer.results.into_iter().map(|result| match result.result.expect("always set") {
         v1::offset_result::Result::Found(found) => Ok(found.offset.expect("a bound")),
         v1::offset_result::Result::Error(error) => Err(error.code),
@@ -413,15 +421,16 @@ pub(crate) async fn describe(node: &impl AnyNode, topic: &str) -> v1::TopicDescr
         include_offsets: true,
         ..Default::default()
     };
-    let answer = AdminServiceClient::new(node.grpc().await)
-        .describe_topics(request)
-        .await
-        .expect("answered")
-        .into_inner();
-    match answer.results.into_iter().next().and_then(|result| result.result).expect("one") {
-        v1::describe_topics_result::Result::Topic(topic) => topic,
-        v1::describe_topics_result::Result::Error(error) => panic!("{error:?}"),
-    }
+    let mut admin = AdminServiceClient::new(node.grpc().await);
+    eventually_some("the node knows the topic", async || {
+        let answer = admin.describe_topics(request.clone()).await.expect("answered").into_inner();
+        match answer.results.into_iter().next().and_then(|result| result.result).expect("one") {
+            v1::describe_topics_result::Result::Topic(topic) => Some(topic),
+            v1::describe_topics_result::Result::Error(error) if error.code == UNKNOWN_TOPIC => None,
+            v1::describe_topics_result::Result::Error(error) => panic!("{error:?}"),
+        }
+    })
+    .await
 }
 
 /// Builds a batch of `records` records, each with a value of `value_bytes` bytes.

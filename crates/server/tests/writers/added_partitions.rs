@@ -18,7 +18,7 @@ use tonic::transport::Channel;
 use super::{begin_transaction, commit, new_token, request, stored, write};
 use crate::support::simulated::live;
 use crate::support::simulated_cluster::SimulatedCluster;
-use crate::support::{TestNode, batch, produce, three_nodes_with};
+use crate::support::{TestNode, batch, describe, produce, three_nodes_with};
 
 async fn grow(mut admin: AdminServiceClient<Channel>, total_partitions: u32) {
     let request =
@@ -68,6 +68,7 @@ fn a_node_that_has_not_heard_of_a_partition_never_says_that_it_does_not_exist() 
     live(async {
         let (cluster, nodes) = SimulatedCluster::start().await;
         nodes[0].create_replicated("orders", 1, 3).await;
+        describe(&nodes[2], "orders").await;
         cluster.cut([1, 3]);
         cluster.cut([2, 3]);
         grow(nodes[0].admin(), 2).await;
