@@ -320,7 +320,10 @@ async fn a_stuck_move_is_reported_and_cancelling_it_restores_the_previous_replic
     settled(&admin).await;
     // The roles come from the leader, whose metadata may be older than that of the node that answers.
     let votes = |replica: &v1::ReplicaDescription| replica.role() == v1::ReplicaRole::Voter;
-    let after = shown(&admin, |partition| partition.replicas.iter().all(votes)).await.swap_remove(0);
+    let after = eventually_some("only voters are left", async || {
+        Some(partitions(&admin).await.swap_remove(0)).filter(|after| after.replicas.iter().all(votes))
+    })
+    .await;
     assert_eq!(after.replica_node_ids, before.replica_node_ids);
     assert!(after.leaving_node_ids.is_empty());
     stop(nodes).await;
