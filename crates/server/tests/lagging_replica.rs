@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_client::Client;
-use highwater_harness::{Stopwatch, eventually};
+use highwater_harness::{Stopwatch, eventually, until};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_server::NodeConfig;
@@ -61,6 +61,12 @@ async fn a_lagging_replica_is_not_in_sync_and_is_not_throttled_once_the_majority
     for _ in 0..2 * 140 {
         append(&mut log, "orders", 0, &value).await;
     }
+    // A node that returns within seconds may still count as in sync, and would then be ready at once.
+    until("the leader has noticed the absence", || {
+        let described = nodes[0].node.broker().topics().describe("orders", false).expect("it exists");
+        described.partitions[0].out_of_sync == [lagging]
+    })
+    .await;
     nodes.push(start(lagging.0, directory, &nodes).await);
     until_in_sync(&nodes, &nodes[..2]).await;
     let (status, reason) = nodes[2].http("/readyz").await;
