@@ -100,7 +100,9 @@ impl Scene {
         })
         .await;
 
-        let table = soon("the table is read", self.client.table(TOPIC)).await.unwrap();
+        // A restarted node has new ports. The scene's client knows the old ones, which another test may have by now.
+        let client = Client::connect([self.nodes[0].node.grpc_address().to_string()]).unwrap();
+        let table = soon("the table is read", client.table(TOPIC)).await.unwrap();
         let values: Vec<_> = table.records().map(|row| row.record.value.clone().unwrap()).collect();
         assert_eq!(values, vec!["kept"; KEYS * 2 / 3], "node {to_node_id}");
     }
