@@ -41,7 +41,7 @@ impl Cluster {
         wait_for("the node is ready", || self.readyz(node).trim() == "ready");
     }
 
-    /// Waits until any one node may fail.
+    /// Waits until all voters have joined and all replicas are in sync. A ready node may not vote yet.
     fn wait_until_healthy(&self, node: usize) {
         let status = self.run(node, &["cluster", "status", "--wait", "healthy", "--timeout", "120s"]);
         assert!(status.status.success(), "{}", text(&status));

@@ -35,8 +35,9 @@ impl NodeTls {
             Err(error) if plain == PlainClients::Refused => return Err(error),
             Err(error) => tracing::debug!(address, %error, "the TLS handshake with a node failed"),
         }
-        // The node may have restarted with TLS since then, and a connection stays without TLS until it ends. So open it
-        // before a second handshake: if that fails too, the process at its other end has no TLS, or is gone.
+        // One failure proves nothing, because a node that starts or stops also closes connections. Open the fallback
+        // before the second handshake. Opened afterwards, it could reach a node that has just restarted with TLS, and
+        // would stay unencrypted until it ends.
         let fallback = open(address).await?;
         match self.connect(open(address).await?, host, application).await {
             Ok(stream) => Ok(NodeConnection::Encrypted(Box::new(stream))),

@@ -414,7 +414,7 @@ pub(crate) async fn values(
     }
 }
 
-/// Returns the description of a topic, including offsets.
+/// Returns the description of a topic, including offsets. Waits until the node knows the topic.
 pub(crate) async fn describe(node: &impl AnyNode, topic: &str) -> v1::TopicDescription {
     let request = v1::DescribeTopicsRequest {
         names: vec![topic.to_owned()],

@@ -68,6 +68,7 @@ fn a_node_that_has_not_heard_of_a_partition_never_says_that_it_does_not_exist() 
     live(async {
         let (cluster, nodes) = SimulatedCluster::start().await;
         nodes[0].create_replicated("orders", 1, 3).await;
+        // Waits until node 3 knows the topic, so that it misses only the new partition.
         describe(&nodes[2], "orders").await;
         cluster.cut([1, 3]);
         cluster.cut([2, 3]);
