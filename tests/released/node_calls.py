@@ -7,7 +7,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
-from harness import PATIENCE_SECONDS, Cluster
+from harness import PATIENCE_SECONDS, Cluster, page
 
 
 def create(node: Cluster, topic: str, partitions: int, *settings: str) -> None:
@@ -26,6 +26,11 @@ def save_topic(node: Cluster, topic: str, folder: Path) -> None:
 
 def save_json(file: Path, value: object) -> None:
     file.write_text(json.dumps(value, indent=1) + "\n")
+
+
+def metric(node: Cluster, series: str) -> float:
+    lines = (page(node.ports["http"][0], "metrics") or "").splitlines()
+    return next(float(line.split()[1]) for line in lines if line.startswith(f"{series} "))
 
 
 def call(node: Cluster, method: str, path: str, body: object = None) -> Any:

@@ -2,20 +2,25 @@
 
 from pathlib import Path
 
-from harness import Cluster, Settings, page
-from node_calls import create, produce, save_topic
+from harness import Cluster, Settings
+from node_calls import create, metric, produce, save_topic
 
 # From 512 KiB on, a batch is written directly however fast the disk is.
 DIRECT_BYTES = 530_000
+ZSTD_MAGIC = bytes.fromhex("28b52ffd")
 
 
 def checkpoint(node: Cluster) -> bytes:
     return (node.data() / "checkpoint/a").read_bytes()
 
 
+def is_compressed(checkpoint: bytes) -> bool:
+    """A node compresses a checkpoint of more than 4 KiB. The zstd frame follows a header of 24 bytes."""
+    return checkpoint[24:].startswith(ZSTD_MAGIC)
+
+
 def direct_bytes(node: Cluster) -> float:
-    lines = (page(node.ports["http"][0], "metrics") or "").splitlines()
-    return next(float(line.split()[1]) for line in lines if line.startswith("highwater_journal_direct_bytes_total "))
+    return metric(node, "highwater_journal_direct_bytes_total")
 
 
 def write_directly(node: Cluster, label: str) -> None:
