@@ -1,6 +1,7 @@
 //! Verifies that this build can open data directories written by released builds, and continue writing to them.
 //! The released nodes were killed, so the test also covers recovery. Since version 0.3.0, an archive also has a bucket.
 //! Since 0.4.0, its topic `direct` has two direct writes: a checkpoint lists one, and the journal points to the other.
+//! Since 0.5.0, its checkpoint is compressed.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,6 +9,8 @@ use std::process::Command;
 use highwater_harness::{program, wait_for};
 use serde_json::Value;
 
+use crate::released::identities::assert_identities_hold;
+use crate::released::keys::{assert_index_files_are_used, assert_keys_hold};
 use crate::released::ordered_queues::{assert_key_is_held, assert_key_returns, assert_lease_holds};
 use crate::released::queues_and_access::{
     QUEUES, assert_lists_hold, assert_queues_hold, assert_share_group_holds,
@@ -21,6 +24,10 @@ const READ_ALL: [&str; 5] = ["--from", "earliest", "--until-end", "--format", "j
 /// Folder with a second node. The archives that have it, from version 0.4.0 on, also have schemas, virtual hosts,
 /// ordered queues and writers.
 const SEPARATE_JOURNAL: &str = "separate-journal";
+/// The archives that have this file, from version 0.5.0 on, also have a compressed checkpoint.
+const KEYS: &str = "expected/keys.json";
+/// Options for a node with an empty data directory. A sole voter never connects to its own address.
+pub(super) const SOLE_VOTER: [&str; 2] = ["--cluster-first-voters", "1@127.0.0.1:1"];
 
 #[test]
 fn data_of_every_released_format_opens_and_accepts_new_records() {
@@ -68,7 +75,40 @@ fn a_consumer_of_a_released_node_keeps_its_key_until_its_session_ends() {
     }
 }
 
-fn unpack_those_with(part: &'static str) -> impl Iterator<Item = tempfile::TempDir> {
+#[test]
+fn either_copy_of_a_released_compressed_checkpoint_opens() {
+    const HEADER_BYTES: usize = 24;
+    const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+    for (kept, lost) in [("a", "b"), ("b", "a")] {
+        for folder in unpack_those_with(KEYS) {
+            let copies = folder.path().join("data/checkpoint");
+            let checkpoint = std::fs::read(copies.join(kept)).expect("a checkpoint");
+            assert!(checkpoint[HEADER_BYTES..].starts_with(&ZSTD_MAGIC), "copy {kept} is not compressed");
+            std::fs::remove_file(copies.join(lost)).expect("another copy");
+            assert_records_hold(&serve(folder.path(), &[]), &folder.path().join("expected"));
+        }
+    }
+}
+
+#[test]
+fn keys_are_read_and_conditions_hold_with_the_released_index_files() {
+    for folder in unpack_those_with(KEYS) {
+        let node = serve(folder.path(), &[]);
+        assert_keys_hold(&node, &folder.path().join("expected"));
+        assert_index_files_are_used(&node);
+    }
+}
+
+#[test]
+fn released_identity_settings_are_in_force_after_an_upgrade_and_after_a_restore() {
+    for folder in unpack_those_with("expected/identities.json") {
+        assert_identities_hold(folder.path());
+        drop(restore_on_empty_node(folder.path(), &[]));
+        assert_identities_hold(folder.path());
+    }
+}
+
+pub(super) fn unpack_those_with(part: &'static str) -> impl Iterator<Item = tempfile::TempDir> {
     let folders = archives().into_iter().map(|archive| unpack(&archive));
     let mut folders = folders.filter(move |folder| folder.path().join(part).exists()).peekable();
     assert!(folders.peek().is_some(), "no archive has {part}");
@@ -183,6 +223,9 @@ fn continue_and_restore(folder: &Path) {
         assert_virtual_hosts_hold(&node, &expected);
         assert_key_returns(&node, "ordered-late");
     }
+    if folder.join(KEYS).exists() {
+        assert_keys_hold(&node, &folder.join("expected"));
+    }
     drop(node);
     let (cluster, number) = (old["cluster_id"].as_str().expect("an id"), old["number"].to_string());
     restore(folder, &["--from", cluster, "--point", &number]);
@@ -190,8 +233,7 @@ fn continue_and_restore(folder: &Path) {
 
 fn restore_on_empty_node(folder: &Path, choice: &[&str]) -> Node {
     std::fs::remove_dir_all(folder.join("data")).expect("the data directory exists");
-    // A sole voter never connects to its own address.
-    let node = serve(folder, &["--cluster-first-voters", "1@127.0.0.1:1"]);
+    let node = serve(folder, &SOLE_VOTER);
     node.stdout(&[&["backup", "restore", "--yes", "--timeout", "2m"][..], choice].concat());
     node
 }
@@ -214,6 +256,9 @@ fn restore(folder: &Path, choice: &[&str]) {
         // A restore ends all leases.
         assert_key_returns(&node, "ordered-early");
     }
+    if folder.join(KEYS).exists() {
+        assert_keys_hold(&node, &expected);
+    }
     compact_commit_and_back_up(&node);
 }
 
@@ -227,7 +272,7 @@ fn recorded_names(expected: &Path) -> Option<Vec<String>> {
 }
 
 /// Compares each topic with what the released program read from it. Returns the names of the topics.
-fn assert_records_hold(node: &Node, expected: &Path) -> Vec<String> {
+pub(super) fn assert_records_hold(node: &Node, expected: &Path) -> Vec<String> {
     let topics: Vec<String> = std::fs::read_dir(expected)
         .expect("what the released program read")
         .filter_map(|file| {
@@ -271,7 +316,7 @@ fn compact_commit_and_back_up(node: &Node) {
 }
 
 /// Starts a node on an unpacked archive. The long retention time preserves offsets committed years ago.
-fn serve(folder: &Path, options: &[&str]) -> Node {
+pub(super) fn serve(folder: &Path, options: &[&str]) -> Node {
     let any = "127.0.0.1:0";
     let listen = ["--listen-grpc", any, "--listen-peer", any, "--listen-http", any, "--listen-kafka", any];
     let settings = ["--node-id", "1", "--groups-offsets-retention", "10years", "--http-api=true"];
@@ -284,7 +329,7 @@ fn serve(folder: &Path, options: &[&str]) -> Node {
     Node::run_by(&mut command)
 }
 
-fn json(node: &Node, args: &[&str]) -> Value {
+pub(super) fn json(node: &Node, args: &[&str]) -> Value {
     serde_json::from_str(&node.stdout(&[args, &["--output", "json"][..]].concat())).expect("JSON")
 }
 
@@ -302,7 +347,7 @@ fn listed(node: &Node) -> Vec<String> {
     sorted(names.map(|topic| topic["name"].as_str().expect("a name").to_owned()).collect())
 }
 
-fn records(node: &Node, topic: &str) -> Vec<String> {
+pub(super) fn records(node: &Node, topic: &str) -> Vec<String> {
     lines(&node.stdout(&[&["consume", topic][..], &READ_ALL].concat()))
 }
 
