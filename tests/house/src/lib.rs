@@ -16,5 +16,5 @@ pub use arrows::{Arrows, ArrowsError};
 pub use constants::Constants;
 pub use documents::{Link, anchors, code_below, inline_code, links, prose};
 pub use files::{files_with_extension, root};
-pub use source_text::code_only;
+pub use source_text::{code_only, outside_unit_tests};
 pub use workspace::{Dependency, DependencyKind, Member, Workspace, WorkspaceError};

@@ -3,6 +3,11 @@
 //! Supports just enough Rust syntax for this purpose: nested block comments, raw strings, byte strings, and
 //! the difference between characters and lifetimes.
 
+/// Returns the source before its unit tests, which are at the end of their file.
+pub fn outside_unit_tests(source: &str) -> &str {
+    source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default()
+}
+
 /// Returns the source with every comment and literal replaced by a space. Line breaks are kept, so line
 /// numbers do not change.
 pub fn code_only(source: &str) -> String {

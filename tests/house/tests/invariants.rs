@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use highwater_house::{code_only, files_with_extension, root};
+use highwater_house::{code_only, files_with_extension, outside_unit_tests, root};
 
 /// Storage, consensus and the replicated state machines. A wrong state in one of them can lose records.
 const CRATES: [&str; 9] = [
@@ -21,10 +21,10 @@ fn states_invariant(source: &str) -> bool {
     source.lines().take_while(|line| line.starts_with("//!")).any(|line| line.contains("Invariant"))
 }
 
-/// The `debug_` variants count too. Unit tests are at the end of their file.
+/// The `debug_` variants count too.
 fn has_assertion(source: &str) -> bool {
     let code = code_only(source);
-    let outside_tests = code.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+    let outside_tests = outside_unit_tests(&code);
     ["assert!(", "assert_eq!(", "assert_ne!("].into_iter().any(|name| outside_tests.contains(name))
 }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use highwater_house::{DependencyKind, Member, Workspace, code_only, files_with_extension, root};
+use highwater_house::{
+    DependencyKind, Member, Workspace, code_only, files_with_extension, outside_unit_tests, root,
+};
 
 /// Directory of the only crate that may contain unsafe code.
 const UNSAFE_DIRECTORY: &str = "crates/base/system";
@@ -254,14 +256,16 @@ fn only_the_login_of_a_front_end_can_give_the_rights_of_a_node() {
     assert_eq!(found, [Path::new("crates/front-ends/grpc-api/src/login_layer.rs")]);
 }
 
-/// A crate is compiled on one core, and as a whole after each change.
+/// A crate is compiled on one core, and as a whole after each change. Comments and unit tests cost no room.
 #[test]
-fn no_crate_has_much_more_than_twenty_thousand_lines() {
-    const LINES_MAX: usize = 21_000;
+fn no_crate_has_more_than_twenty_thousand_lines_of_code() {
+    const LINES_MAX: usize = 20_000;
     let mut lines: BTreeMap<PathBuf, usize> = BTreeMap::new();
     for (path, text) in sources() {
         if let Some(directory) = source_directory(&path) {
-            *lines.entry(directory.to_owned()).or_default() += text.lines().count();
+            let code = code_only(&text);
+            let lines_of_code = outside_unit_tests(&code).lines().filter(|line| !line.trim().is_empty());
+            *lines.entry(directory.to_owned()).or_default() += lines_of_code.count();
         }
     }
     lines.retain(|_, lines| *lines > LINES_MAX);
