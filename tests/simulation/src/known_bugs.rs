@@ -120,7 +120,7 @@ fn mix_for(mutant: Mutant) -> Option<StubLoad> {
         Mutant::WriteRepeats | Mutant::PollCommitsAhead => Some(StubLoad::Group),
         Mutant::ExpectedOffsetIgnoresInFlight => Some(StubLoad::Race),
         Mutant::LeaseLostInFailover => Some(StubLoad::Work),
-        Mutant::KeyIgnoresInFlight => Some(StubLoad::Keys),
+        Mutant::KeyIgnoresInFlight | Mutant::KeyWatchEndsWithCaller => Some(StubLoad::Keys),
         _ => None,
     }
 }
@@ -197,6 +197,7 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         Mutant::WriteRepeats
         | Mutant::ExpectedOffsetIgnoresInFlight
         | Mutant::KeyIgnoresInFlight
+        | Mutant::KeyWatchEndsWithCaller
         | Mutant::PollCommitsAhead
         | Mutant::LeaseLostInFailover => vec![FaultKind::Restart],
         Mutant::LateBatchAdmitted => vec![FaultKind::SlowLink],

@@ -183,11 +183,13 @@ pub enum Mutant {
     PlanIgnoresSync,
     /// A write that expects its key to be unchanged ignores the batches in flight.
     KeyIgnoresInFlight,
+    /// A queued write stops watching its keys when its caller goes away.
+    KeyWatchEndsWithCaller,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 84] = [
+    pub const ALL: [Self; 85] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::AppliedPastDurable,
@@ -272,6 +274,7 @@ impl Mutant {
         Self::SlowVotesMissed,
         Self::PlanIgnoresSync,
         Self::KeyIgnoresInFlight,
+        Self::KeyWatchEndsWithCaller,
     ];
 }
 

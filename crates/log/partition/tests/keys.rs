@@ -11,17 +11,23 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use highwater_harness::seeds;
-use highwater_partition::{Condition, DeleteBefore, KeyQuery, KeyRecords, PartitionError, WriterBatch};
+use highwater_partition::{
+    Condition, DeleteBefore, KeyQuery, KeyRecords, PartitionError, PendingAppend, WriterBatch,
+};
 use highwater_records::{Batch, BatchBuilder, Compression, murmur2};
 use highwater_storage::disk::{Disk, SimDisk};
 use highwater_storage::history::{Pass, PassPlan};
 use highwater_storage::layout;
 use highwater_types::{Offset, RaftGroupId, TopicConfig};
+use tokio::time::{sleep, timeout};
 
 use crate::over_raft::{ID, Node, START, soon};
 
 /// The offsets of each key's records.
 type Model = BTreeMap<u64, Vec<i64>>;
+
+/// Long enough for a write to reach the queue, and far shorter than a slow sync.
+const MOMENT: Duration = Duration::from_millis(10);
 
 async fn start(disk: &SimDisk, is_first: bool, policy: &str) -> Node {
     let node = Node::start(disk, is_first).await;
@@ -52,6 +58,17 @@ async fn write_since(node: &Node, keys: &[u64], since: i64) -> Result<i64, Parti
     let sent = WriterBatch { batch: batch(keys, Compression::None), condition, deadline: soon() };
     let append = node.partition.new_append_of_writer(&sent, None)?;
     Ok(node.partition.append_if_unchanged(append, &sent, Offset(since)).await?.base_offset.0)
+}
+
+/// Lets a write of key 1 wait for a slow sync, and holds up the queue until then. Returns the append that does so.
+async fn hold_up_queue(node: &Node, disk: &SimDisk) -> PendingAppend {
+    disk.set_sync_delay(500..501);
+    timeout(MOMENT, write_since(node, &[1], 0)).await.expect_err("the sync is slow");
+    let condition = Some(Condition::EndsAt(Offset(100)));
+    let sent = WriterBatch { batch: batch(&[2], Compression::None), condition, deadline: soon() };
+    let blocker = node.partition.new_append_of_writer(&sent, None).unwrap().wait_and_queue().await.unwrap();
+    sleep(MOMENT).await;
+    blocker
 }
 
 async fn read(node: &Node, number: u64, from: Option<Offset>, only_latest: bool) -> KeyRecords {
@@ -259,6 +276,17 @@ async fn writers_of_different_keys_all_win_and_one_writer_of_each_key() {
     for number in 0..16 {
         assert_eq!(offsets(&node, number, false).await.len(), 1);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_whose_caller_goes_away_while_it_is_queued_keeps_its_condition() {
+    let disk = SimDisk::new(1);
+    let node = start(&disk, true, "delete").await;
+    let blocker = hold_up_queue(&node, &disk).await;
+    timeout(MOMENT, write_since(&node, &[1], 0)).await.expect_err("it waits in the queue");
+
+    assert!(matches!(blocker.outcome().await, Err(PartitionError::OffsetMismatch { .. })));
+    assert_eq!(write_since(&node, &[3], 0).await, Ok(1), "only the first write of key 1 has taken an offset");
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,8 @@
 //! The writer's own task searches the committed log, so that no other writer waits for that. Before it does, it
 //! begins to watch its keys. The appender proposes the batch only if no batch with one of their hashes has completed
 //! since then, or is in flight. Otherwise the writer searches again. A hash thus never causes a mismatch, and the
-//! partition remembers nothing while nobody checks a key.
+//! partition remembers nothing while nobody checks a key. The queued append owns the watch, because it outlives a
+//! writer that stops waiting.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use tokio::time::timeout_at;
 
 use super::search::Search;
 use crate::append::{Appended, Expectation, NewAppend};
-use crate::waiters::DataWaiter;
+use crate::waiters::{DataWaiter, WaitRegistration};
 use crate::{Partition, PartitionError, WriterBatch};
 
 /// What a writer has found out about its keys.
@@ -27,6 +28,8 @@ pub(crate) struct KeyCheck {
     hashes: Arc<[u32]>,
     /// Done once a batch that may have one of the keys has been applied, or has failed.
     changes: Arc<DataWaiter>,
+    /// Without it, nothing would wake `changes`. Only a known bug leaves it out.
+    _watch: Option<Arc<WaitRegistration>>,
 }
 
 impl KeyCheck {
@@ -51,7 +54,7 @@ impl KeyCheck {
 
 impl Partition {
     /// Appends what [`Partition::new_append_of_writer`] has made of `sent`, unless one of its keys has a record at or
-    /// after `since`. If the future is dropped, the batch may or may not be written.
+    /// after `since`. If the future is dropped, the batch may still be written, but only under this condition.
     ///
     /// # Errors
     /// Returns [`PartitionError::KeyChanged`] or another mismatch, or an error of [`Partition::append`].
@@ -68,11 +71,13 @@ impl Partition {
         loop {
             append.wait_until_serving().await?;
             let changes = DataWaiter::new(usize::MAX);
-            let _registration =
-                self.inner.applied.waiters.register_keys(Arc::clone(&changes), Arc::clone(&hashes));
+            let watch =
+                Arc::new(self.inner.applied.waiters.register_keys(Arc::clone(&changes), Arc::clone(&hashes)));
             let searched = timeout_at(sent.deadline, self.find_change(&keys, since)).await;
             let (term, mismatch) = searched.unwrap_or(Err(PartitionError::KeySearchTooLong))?;
-            let check = KeyCheck { term, mismatch, hashes: Arc::clone(&hashes), changes: Arc::clone(&changes) };
+            let _watch = (!mutant!(KeyWatchEndsWithCaller)).then(|| Arc::clone(&watch));
+            let check =
+                KeyCheck { term, mismatch, hashes: Arc::clone(&hashes), changes: Arc::clone(&changes), _watch };
             match append.expecting(Expectation::Keys(Arc::new(check))).wait_and_queue().await?.outcome().await {
                 Err(PartitionError::KeyContended) => {}
                 outcome => return outcome,
