@@ -12,6 +12,7 @@ mod consumer;
 mod final_check;
 pub(crate) mod group_member;
 mod hardship_probe;
+mod impatience;
 mod kafka_connection;
 mod late_retry;
 mod load;

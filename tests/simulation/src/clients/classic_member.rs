@@ -25,6 +25,7 @@ use highwater_kafka_wire::{Api, ErrorCode, Message};
 use highwater_types::Offset;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
+use super::impatience;
 use super::kafka_connection::KafkaConnection;
 use super::{CALL_TIMEOUT, CheckedGroup, Phase, Shared, committed_offsets, group_member};
 use crate::machine::name_of;
@@ -336,7 +337,9 @@ impl Member<'_> {
         let deadline = Instant::now() + all;
         while Instant::now() < deadline {
             let left = deadline - Instant::now();
-            match timeout(attempt.min(left), self.try_call(api, request)).await {
+            // Kafka's protocol lets a late copy of a commit undo the next one.
+            let moment = impatience::now_and_then(self.chance).filter(|_| api != Api::OffsetCommit);
+            match timeout(moment.unwrap_or(attempt).min(left), self.try_call(api, request)).await {
                 Ok(Ok(response)) => {
                     if elsewhere.iter().all(|code| code.code() != error_code(&response)) {
                         return Some(response);

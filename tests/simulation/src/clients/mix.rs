@@ -165,7 +165,7 @@ async fn play(calls: &Calls<'_>) {
 impl<'a> Calls<'a> {
     fn new(shared: &'a Shared, name: &str) -> Self {
         let network = shared.network(Arc::new(shared.chance(&format!("{name} over Kafka"))));
-        let kafka = KafkaClient::new(network, shared.load.nodes);
+        let kafka = KafkaClient::new(network, shared.load.nodes, shared.chance(&format!("{name} gives up")));
         let last_problem = Mutex::new(Problem::unavailable(format!("the {name} did not end")));
         Self { shared, client: shared.client(name), kafka, streams: StreamConsumers::new(shared), last_problem }
     }

@@ -20,8 +20,8 @@ use highwater_transaction_load::{Ledger, PARTITIONS, TOPIC, TRANSACTION_TIMEOUT}
 use highwater_types::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use tokio::time::{sleep, timeout};
 
-use super::Shared;
 use super::kafka_connection::KafkaConnection;
+use super::{Shared, impatience};
 use crate::machine::name_of;
 use crate::network::{KAFKA_PORT, SimNetwork};
 use crate::seeded_random::SeededRandom;
@@ -70,7 +70,8 @@ impl Producer<'_> {
             transaction_timeout_ms,
             ..Default::default()
         };
-        let assigned: InitProducerIdResponse = call(&mut coordinator, Api::InitProducerId, &request).await?;
+        let assigned: InitProducerIdResponse =
+            self.call(&mut coordinator, Api::InitProducerId, &request).await?;
         self.identity =
             (assigned.error_code == 0).then_some((assigned.producer_id, assigned.producer_epoch))?;
         let mut routes: Vec<_> =
@@ -126,7 +127,8 @@ impl Producer<'_> {
             producer_epoch,
             topics,
         };
-        let added: AddPartitionsToTxnResponse = call(coordinator, Api::AddPartitionsToTxn, &request).await?;
+        let added: AddPartitionsToTxnResponse =
+            self.call(coordinator, Api::AddPartitionsToTxn, &request).await?;
         (added.results_by_topic[0].results_by_partition[0].partition_error_code == 0).then_some(())
     }
 
@@ -151,7 +153,7 @@ impl Producer<'_> {
                 Some(leader) => leader,
                 None => self.connect(node).await?,
             };
-            let produced: ProduceResponse = call(&mut leader, Api::Produce, &request).await?;
+            let produced: ProduceResponse = self.call(&mut leader, Api::Produce, &request).await?;
             let code = produced.responses[0].partition_responses[0].error_code;
             if code != ErrorCode::NotLeaderOrFollower.code() {
                 *route = Route { index, leader: Some(leader), sequence: route.sequence + i32::from(code == 0) };
@@ -166,7 +168,7 @@ impl Producer<'_> {
         let (producer_id, producer_epoch) = self.identity;
         let request =
             EndTxnRequest { transactional_id: self.id.clone(), producer_id, producer_epoch, committed };
-        (call::<EndTxnResponse>(coordinator, Api::EndTxn, &request).await?.error_code == 0).then_some(())
+        (self.call::<EndTxnResponse>(coordinator, Api::EndTxn, &request).await?.error_code == 0).then_some(())
     }
 
     fn any_node(&self) -> u64 {
@@ -182,8 +184,15 @@ impl Producer<'_> {
         .ok()?
         .ok()
     }
-}
 
-async fn call<T: Message>(connection: &mut KafkaConnection, api: Api, request: &impl Message) -> Option<T> {
-    timeout(ATTEMPT_TIMEOUT, connection.call(api, VERSION, request)).await.ok()?.ok()
+    /// Returns `None` if the outcome is unknown. The caller then closes the connection.
+    async fn call<T: Message>(
+        &self,
+        connection: &mut KafkaConnection,
+        api: Api,
+        request: &impl Message,
+    ) -> Option<T> {
+        let patience = impatience::now_and_then(&self.chance).unwrap_or(ATTEMPT_TIMEOUT);
+        timeout(patience, connection.call(api, VERSION, request)).await.ok()?.ok()
+    }
 }

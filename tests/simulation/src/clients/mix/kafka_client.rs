@@ -28,9 +28,11 @@ use tokio::time::timeout;
 
 use super::model::{Log, Outcome};
 use super::{GROUP, Problem};
+use crate::clients::impatience;
 use crate::clients::kafka_connection::KafkaConnection;
 use crate::machine::name_of;
 use crate::network::{KAFKA_PORT, SimNetwork};
+use crate::seeded_random::SeededRandom;
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1200);
 /// For all requests whose version makes no difference to transactions.
@@ -42,6 +44,7 @@ const READ_COMMITTED: i8 = 1;
 pub(super) struct KafkaClient {
     network: SimNetwork,
     nodes: u64,
+    chance: SeededRandom,
     idle: Mutex<BTreeMap<u64, KafkaConnection>>,
     /// The node that has last accepted a request.
     first_choice: Mutex<u64>,
@@ -90,8 +93,8 @@ impl Producer {
 }
 
 impl KafkaClient {
-    pub(super) fn new(network: SimNetwork, nodes: u64) -> Self {
-        Self { network, nodes, idle: Mutex::default(), first_choice: Mutex::new(1) }
+    pub(super) fn new(network: SimNetwork, nodes: u64, chance: SeededRandom) -> Self {
+        Self { network, nodes, chance, idle: Mutex::default(), first_choice: Mutex::new(1) }
     }
 
     pub(super) async fn init_producer(
@@ -264,6 +267,12 @@ impl KafkaClient {
         code: fn(&T) -> i16,
     ) -> Result<T, Problem> {
         let (first, mut codes) = (*self.first_choice.lock(), BTreeMap::new());
+        // The model allows for a late copy of the other requests only after a slow call.
+        if matches!(api, Api::Produce | Api::Fetch)
+            && let Some(moment) = impatience::now_and_then(&self.chance)
+        {
+            let _ = timeout(moment, self.ask::<T>(first, api, version, request)).await;
+        }
         for node in (first..=self.nodes).chain(1..first) {
             let Ok(Ok(answer)) = timeout(ATTEMPT_TIMEOUT, self.ask(node, api, version, request)).await else {
                 continue;

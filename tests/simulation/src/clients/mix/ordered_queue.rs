@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{Calls, Problem, RETRY_INTERVAL};
 use crate::clients::amqp_connection::AmqpConnection;
-use crate::clients::{CALL_TIMEOUT, Shared};
+use crate::clients::{CALL_TIMEOUT, Shared, impatience};
 use crate::features::Feature;
 use crate::network::SimNetwork;
 use crate::seeded_random::SeededRandom;
@@ -89,6 +89,13 @@ impl OrderedQueue<'_> {
         Ok(connection)
     }
 
+    /// Fails now and then, so that the caller closes its connection while the node works on its last request.
+    async fn stay(&self) -> io::Result<()> {
+        let Some(moment) = impatience::now_and_then(&self.chance) else { return Ok(()) };
+        sleep(moment).await;
+        Err(io::Error::other("it has closed its connection on purpose"))
+    }
+
     async fn publish(&self, first_key: u64) -> io::Result<()> {
         let (mut connection, mut sent) = (self.connect(ConfirmSelect::default().into()).await?, 0);
         while self.shared.is_loading() {
@@ -109,6 +116,7 @@ impl OrderedQueue<'_> {
                         &content,
                     )
                     .await?;
+                self.stay().await?;
                 sent += 1;
                 open.insert(sent);
                 sleep(Duration::from_millis(self.chance.below(50))).await;
@@ -136,6 +144,7 @@ impl OrderedQueue<'_> {
             .send(BasicConsume { queue: QUEUE.to_owned(), arguments, ..Default::default() }.into())
             .await?;
         loop {
+            self.stay().await?;
             let Command { method: Method::BasicDeliver(deliver), content: Some(content) } =
                 timeout(CALL_TIMEOUT, connection.next()).await??
             else {

@@ -3,6 +3,7 @@
 //! They run concurrently and do not always know an outcome, so they use their own topics instead of the model's. Each
 //! load ends with a write after the faults, which must reach its readers.
 
+mod connection;
 mod copier;
 mod keys;
 mod members;

@@ -97,6 +97,7 @@ pub(super) async fn run(stub: &Stub<'_>) -> Result<(), Problem> {
     let (mut readers, ..) = tokio::try_join!(
         try_join_all(watched.map(|(key, only_latest)| keys.watch(key, only_latest))),
         try_join_all((0..WRITERS).map(|number| writer::compete(keys, number))),
+        Box::pin(writer::duel(keys)),
         Box::pin(writer::fill(keys)),
         Box::pin(keys.administer()),
         Box::pin(index_faults::inject(stub)),

@@ -1,5 +1,5 @@
 //! Sends each call to a random node, and repeats it as the API's contract says. Also does what a bad network does: it
-//! cuts calls short, loses responses, and delivers a copy of a request late.
+//! cuts calls short with a deadline or a closed connection, loses responses, and delivers a copy of a request late.
 
 use std::error::Error as _;
 use std::fmt;
@@ -17,14 +17,15 @@ use highwater_client::v1::{self, ErrorDetail};
 use highwater_types::ErrorCode;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 use super::StubLoad;
-use crate::clients::Shared;
+use super::connection::Connection;
 use crate::clients::mix::{Calls, LENGTH, Problem, RETRY_INTERVAL};
+use crate::clients::{Shared, impatience};
 use crate::machine::name_of;
-use crate::network::{GRPC_PORT, SimNetwork};
+use crate::network::SimNetwork;
 use crate::queue_checker::now;
 use crate::seeded_random::SeededRandom;
 
@@ -32,8 +33,6 @@ use crate::seeded_random::SeededRandom;
 const DEADLINE: Duration = Duration::from_secs(2);
 /// A key needs many calls during the faults, so its clients turn to another node sooner.
 const KEYS_DEADLINE: Duration = Duration::from_millis(900);
-/// Ends a call while the node works on it.
-const SHORT_DEADLINE_MS: Range<u64> = 5..60;
 /// Clients behave for the last part of the load, so that a seed need not wait for abandoned leases after it.
 const CALM: Duration = Duration::from_secs(4);
 /// A late copy arrives while its client works on the response, after the next few calls, or after many.
@@ -46,7 +45,7 @@ pub(super) struct Stub<'a> {
     pub(super) chance: SeededRandom,
     network: SimNetwork,
     /// By the index of the node.
-    channels: Mutex<Vec<Option<Channel>>>,
+    connections: Mutex<Vec<Option<Connection>>>,
     calm_from: Duration,
 }
 
@@ -59,6 +58,14 @@ pub(super) struct Attempt {
     pub(super) is_first: bool,
     /// True if a copy of the request will be sent later.
     pub(super) is_replayed: bool,
+}
+
+/// How an attempt ends unless it is answered within this time.
+#[derive(Clone, Copy)]
+enum Cut {
+    Deadline(Duration),
+    /// This also ends the calls of the other clients to that node.
+    Close(Duration),
 }
 
 /// The request of a unary method.
@@ -113,7 +120,7 @@ impl<'a> Stub<'a> {
             shared,
             chance: shared.chance("stubs"),
             network: shared.network(Arc::new(shared.chance("stubs network"))),
-            channels: Mutex::new(vec![None; shared.load.nodes as usize]),
+            connections: Mutex::new(vec![None; shared.load.nodes as usize]),
             calm_from: now() + LENGTH - CALM,
         }
     }
@@ -138,7 +145,8 @@ impl<'a> Stub<'a> {
         let mut is_first = true;
         let mut answer = loop {
             let attempt = Attempt { node: self.any_node(), sent_at: now(), is_first, is_replayed: false };
-            let status = match self.send(attempt.node, request).await {
+            let cut = self.misbehaves(12).then(|| self.draw_cut(impatience::moment(&self.chance)));
+            let status = match self.send(attempt.node, request, cut).await {
                 Ok(response) => break (Some(response), attempt),
                 Err(status) => status,
             };
@@ -171,6 +179,17 @@ impl<'a> Stub<'a> {
         Ok(answer)
     }
 
+    /// Makes one attempt whose outcome does not matter.
+    pub(super) async fn send_once<C: Call>(&self, request: &C) {
+        let _ = self.send(self.any_node(), request, None).await;
+    }
+
+    /// Makes one attempt, and cuts it short after a time in this range. Its outcome is unknown.
+    pub(super) async fn abandon<C: Call>(&self, request: &C, after_ms: Range<u64>) {
+        let cut = self.draw_cut(Duration::from_millis(self.chance.within(after_ms)));
+        let _ = self.send(self.any_node(), request, Some(cut)).await;
+    }
+
     /// Returns true once in so many `times`, and never near the end of the load.
     pub(super) fn misbehaves(&self, times: u64) -> bool {
         now() < self.calm_from && self.chance.one_in(times)
@@ -180,15 +199,21 @@ impl<'a> Stub<'a> {
         sleep(Duration::from_millis(self.chance.within(ms))).await;
     }
 
-    async fn send<C: Call>(&self, node: u64, message: &C) -> Result<C::Response, Status> {
-        let deadline = match self.misbehaves(20) {
-            true => Duration::from_millis(self.chance.within(SHORT_DEADLINE_MS)),
-            false if self.shared.load.stubs == StubLoad::Keys => KEYS_DEADLINE,
-            false => DEADLINE,
+    fn draw_cut(&self, after: Duration) -> Cut {
+        if self.chance.one_in(4) { Cut::Close(after) } else { Cut::Deadline(after) }
+    }
+
+    async fn send<C: Call>(&self, node: u64, message: &C, cut: Option<Cut>) -> Result<C::Response, Status> {
+        let usual = if self.shared.load.stubs == StubLoad::Keys { KEYS_DEADLINE } else { DEADLINE };
+        let (deadline, patience) = match cut {
+            None => (usual, usual),
+            Some(Cut::Deadline(after)) => (after, after),
+            Some(Cut::Close(after)) => (usual, after),
         };
         let mut request = Request::new(message.clone());
         request.set_timeout(deadline);
-        let failure = match timeout(deadline, C::send(self.channel(node), request)).await {
+        let connection = self.connection(node);
+        let failure = match timeout(patience, C::send(connection.channel.clone(), request)).await {
             Ok(Ok(_)) if self.misbehaves(15) => {
                 return Err(Status::unavailable("the response is dropped on purpose"));
             }
@@ -196,10 +221,19 @@ impl<'a> Stub<'a> {
             // connection UNKNOWN or CANCELLED.
             Ok(Err(status)) if status.source().is_some() => Status::unavailable(status.message()),
             Ok(answer) => return answer,
-            Err(_) => Status::deadline_exceeded(format!("no answer within {deadline:?}")),
+            Err(_) => Status::deadline_exceeded(format!("no answer within {patience:?}")),
         };
+        match cut {
+            // Such a short deadline says nothing about the connection.
+            Some(Cut::Deadline(_)) => return Err(failure),
+            Some(Cut::Close(_)) => {
+                self.shared.trace.note(format_args!("the stubs close their connection to {}", name_of(node)));
+                connection.close();
+            }
+            None => {}
+        }
         // A simulated connection does not recover from a lost packet.
-        self.channels.lock()[node as usize - 1] = None;
+        self.connections.lock()[node as usize - 1] = None;
         Err(failure)
     }
 
@@ -207,7 +241,7 @@ impl<'a> Stub<'a> {
     fn replay<C: Call>(&self, what: String, message: C) {
         let delay = Duration::from_millis(self.chance.below(*self.chance.pick(&REPLAY_DELAYS_MS_MAX)));
         let node = self.any_node();
-        let (channel, trace) = (self.channel(node), Arc::clone(&self.shared.trace));
+        let (channel, trace) = (self.connection(node).channel, Arc::clone(&self.shared.trace));
         tokio::task::spawn_local(async move {
             sleep(delay).await;
             trace.note(format_args!("{what} goes to {}", name_of(node)));
@@ -219,12 +253,9 @@ impl<'a> Stub<'a> {
         1 + self.chance.below(self.shared.load.nodes)
     }
 
-    fn channel(&self, node: u64) -> Channel {
-        let dial = || {
-            let endpoint = Endpoint::from_shared(format!("http://{}:{GRPC_PORT}", name_of(node)));
-            self.network.dial()(endpoint.expect("the address is well-formed"))
-        };
-        self.channels.lock()[node as usize - 1].get_or_insert_with(dial).clone()
+    fn connection(&self, node: u64) -> Connection {
+        let dial = || Connection::to(node, self.network.clone());
+        self.connections.lock()[node as usize - 1].get_or_insert_with(dial).clone()
     }
 }
 

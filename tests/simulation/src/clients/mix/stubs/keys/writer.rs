@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use highwater_checker::{Cleanup, KeyRecord, Violation};
 use highwater_client::v1::{
     EndTransactionRequest, Header, InitTransactionsRequest, NewRecord, TransactionHandle, WriteRequest,
@@ -15,8 +16,8 @@ use tokio::time::sleep;
 
 use super::reader::KeyReader;
 use super::{Keys, TOPIC, key_bytes};
-use crate::clients::mix::Problem;
 use crate::clients::mix::stubs::writers::new_token;
+use crate::clients::mix::{Problem, RETRY_INTERVAL};
 use crate::queue_checker::now;
 
 /// Rivals write at multiples of this time, so that their writes are in flight together.
@@ -25,6 +26,10 @@ const ROUND_MS: u64 = 200;
 const TRANSACTION_TIMEOUT_MS: u32 = 600_000;
 const BEYOND_THE_END: Offset = Offset(1 << 40);
 const RECORDS_MAX: u64 = 3;
+/// The calls of a duel are sent within this time, and the last one is given up as fast. A commit takes about 10 ms.
+const DUEL_STEP_MS: u64 = 7;
+/// Requests overtake each other, so it takes several to get one between the rivals.
+const BLOCKERS: u32 = 3;
 /// Compaction removes most of the filler, and keeps some.
 const FILLER_KEYS: u64 = 3000;
 /// More than an index file needs.
@@ -39,6 +44,8 @@ struct Writer<'a> {
     stored: Vec<(u64, usize)>,
     /// The offset after the writer's last record of each key, and when that was sent.
     own_ends: BTreeMap<u64, (Offset, Duration)>,
+    /// True if it gives up the first attempt of the next write.
+    is_impatient: bool,
 }
 
 /// The first writer uses transactions, and so does the second in some seeds. Each ends with a write after the faults.
@@ -57,6 +64,38 @@ pub(super) async fn compete(keys: &Keys<'_>, number: u32) -> Result<(), Problem>
             return Ok(());
         }
     }
+}
+
+/// Two rivals write one key with the same expected offset. Requests between theirs hold up the partition's queue until
+/// the first write is committed. The second rival goes away while its write waits there, and then repeats it.
+pub(super) async fn duel(keys: &Keys<'_>) -> Result<(), Problem> {
+    let stub = keys.stub;
+    let mut first = Writer::new(keys, "first rival".to_owned()).await?;
+    let mut second = Writer::new(keys, "second rival".to_owned()).await?;
+    while stub.shared.is_loading() {
+        let (key, since) = (keys.draw_key(), now());
+        let expected = KeyReader::new(keys, TOPIC, key, true).read_to_end(0).await?.offsets.end;
+        // A condition on the whole partition waits for all batches in flight. This one then always fails.
+        let blocker = &WriteRequest {
+            topic: TOPIC.to_owned(),
+            records: first.draw_filler(key, 1),
+            expected_offset: Some(BEYOND_THE_END.0),
+            ..Default::default()
+        };
+        let blockers = join_all((0..BLOCKERS).map(|_| async move {
+            stub.pause(0..DUEL_STEP_MS).await;
+            stub.send_once(blocker).await;
+        }));
+        second.is_impatient = stub.misbehaves(1);
+        let late = async {
+            stub.pause(2..DUEL_STEP_MS).await;
+            second.write(vec![key], expected, since).await
+        };
+        let (early, _, late) = tokio::join!(first.write(vec![key], expected, since), blockers, late);
+        early.and(late)?;
+        stub.pause(0..300).await;
+    }
+    Ok(())
 }
 
 /// Writes large batches without a condition, so that index files are written and merged. Each has some checked records.
@@ -97,7 +136,7 @@ impl<'a> Writer<'a> {
     async fn new(keys: &'a Keys<'a>, who: String) -> Result<Self, Problem> {
         let token = new_token(keys.stub, &who, TOPIC).await?;
         let request = WriteRequest { topic: TOPIC.to_owned(), token, ..Default::default() };
-        Ok(Self { keys, who, request, stored: Vec::new(), own_ends: BTreeMap::new() })
+        Ok(Self { keys, who, request, stored: Vec::new(), own_ends: BTreeMap::new(), is_impatient: false })
     }
 
     /// Takes another id after a repeated call, whose earlier attempt could still fence the producer.
@@ -140,9 +179,19 @@ impl<'a> Writer<'a> {
         };
         let written = self.draw_neighbors(key);
         sleep(Duration::from_millis(ROUND_MS - now().as_millis() as u64 % ROUND_MS)).await;
+        self.write(written, expected, since).await
+    }
+
+    /// Writes a record for each of the `written` keys. `since` is a time before `expected` was the end.
+    async fn write(&mut self, written: Vec<u64>, expected: Offset, since: Duration) -> Result<(), Problem> {
+        let (keys, key) = (self.keys, written[0]);
         let (write, sent_at) = (keys.history_of(key).sending(written.clone(), Some(expected)), now());
         self.request.records = written.iter().map(|key| self.draw_record(*key, write)).collect();
         (self.request.expected_offset, self.request.per_key) = (Some(expected.0), true);
+        if self.is_impatient {
+            keys.stub.abandon(&self.request, 1..DUEL_STEP_MS).await;
+            sleep(RETRY_INTERVAL).await;
+        }
         let (response, attempt) =
             keys.stub.try_call(&self.who, &self.request, &[ErrorCode::OffsetMismatch]).await?;
         let what = format!("{}: write {write} {attempt} for keys {written:?} expects {expected}", self.who);
@@ -151,7 +200,9 @@ impl<'a> Writer<'a> {
             keys.history_of(key).mismatched(write, keys.is_slow(since));
         }
         let response = match response {
-            None if !attempt.is_first || attempt.is_replayed => self.outrun_copies(key).await?,
+            None if self.is_impatient || !attempt.is_first || attempt.is_replayed => {
+                self.outrun_copies(key).await?
+            }
             response => response,
         };
         if let Some(response) = response {
