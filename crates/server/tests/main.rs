@@ -3,6 +3,7 @@
 
 mod support;
 
+mod abandoned_writes;
 mod access_control;
 mod add_replicas;
 mod admin_socket;

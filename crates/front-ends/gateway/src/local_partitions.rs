@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
 use highwater_broker::{
-    BrokerError, EndWatcher, Fetch, FetchOutcome, Fetched, FirstSequence, InTransaction, Location, Partitions,
-    ProduceData, Submission, TopicRef,
+    BrokerError, BytesPermit, EndWatcher, Fetch, FetchOutcome, Fetched, FirstSequence, InTransaction, Location,
+    Partitions, ProduceData, Submission, TopicRef,
 };
 use highwater_types::{NodeId, Offset, PartitionIndex, Term};
 use tokio::time::Instant;
@@ -113,9 +113,11 @@ impl PartitionWriter<'_> {
         self,
         batch: Bytes,
         first: FirstSequence,
+        memory: Option<Arc<BytesPermit>>,
         deadline: Instant,
     ) -> Result<Submission, BrokerError> {
-        self.partitions.submit_held(self.location, ProduceData::Batch(batch, first, self.transaction), deadline)
+        let data = ProduceData::Batch(batch, first, self.transaction);
+        self.partitions.submit_held(self.location, data, memory, deadline)
     }
 }
 

@@ -108,7 +108,7 @@ impl Started {
     }
 }
 
-type ReceivedMemory = Option<BytesPermit>;
+type ReceivedMemory = Option<Arc<BytesPermit>>;
 
 /// Serves a connection until the client closes it, the node shuts down, or an error occurs.
 pub(crate) async fn serve<IO: ClientStream>(
@@ -299,7 +299,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
 
     async fn start(&mut self, frame: ReceivedFrame) -> Result<Started, ConnectionError> {
         let ReceivedFrame { bytes, permit } = frame;
-        let frame_bytes = bytes.len();
+        let (frame_bytes, permit) = (bytes.len(), permit.map(Arc::new));
         let received_at = Instant::now();
         if self.is_refused {
             return Err(ConnectionError::AlreadyRefused);
@@ -351,6 +351,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             group_members: Arc::clone(&self.group_members),
             former_member: Arc::clone(&self.former_member),
             produces: self.produces.clone(),
+            memory: permit.clone(),
         };
         let is_pipelined = matches!(request, Request::Produce(_));
         let response = match long_arrays {

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 
 use highwater_consumer_groups::GroupName;
-use highwater_gateway::{Action, BrokerError, ClientConnection, Gateway, Grant, Session, TopicDescription, to};
+use highwater_gateway::{
+    Action, BrokerError, BytesPermit, ClientConnection, Gateway, Grant, Session, TopicDescription, to,
+};
 use highwater_kafka_wire::{ErrorCode as Kafka, Frame, Message, Request, RequestHeader, Version};
 use highwater_queues::QueueEngine;
 use tokio::sync::Mutex;
@@ -54,6 +56,8 @@ pub(crate) struct Call {
     pub(crate) former_member: Arc<FormerMember>,
     /// Tracks the connection's produce requests from when their batches are queued until all outcomes are known.
     pub(crate) produces: TaskTracker,
+    /// Reserved for a large request. The batches that it queues share it.
+    pub(crate) memory: Option<Arc<BytesPermit>>,
 }
 
 impl Call {

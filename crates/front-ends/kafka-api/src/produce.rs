@@ -212,7 +212,7 @@ impl Handler {
                 }
             }
         };
-        partition.submit(batch, first, deadline)
+        partition.submit(batch, first, call.memory.clone(), deadline)
     }
 
     /// Waits until every batch in a request is committed or has failed. Call this for one request at a time,

@@ -6,7 +6,7 @@
 //!
 //! One appender runs at a time, so producer sequences are checked in the order in which batches are proposed. The
 //! appender owns a batch's log space and its share of the in-flight budget until the batch is applied or fails, even if
-//! its caller has stopped waiting.
+//! its caller has stopped waiting. A queued append also keeps its caller's [`Memory`] reserved.
 
 mod appender;
 mod coalesce;
@@ -79,7 +79,15 @@ impl PendingAppend {
 pub(crate) struct Reply {
     sender: oneshot::Sender<Result<Appended, PartitionError>>,
     /// Ends with the outcome, so that neither a slow client nor a partition without a majority keeps it from others.
-    _growth: Option<Growth>,
+    memory: Memory,
+}
+
+/// What the node's budgets have reserved for an append. All attempts of the append share it.
+#[derive(Clone, Default)]
+struct Memory {
+    _growth: Option<Arc<Growth>>,
+    /// For the request that has brought the records.
+    _request: Option<Arc<dyn Send + Sync>>,
 }
 
 /// A validated append request.

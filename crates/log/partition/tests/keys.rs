@@ -290,6 +290,31 @@ async fn a_write_whose_caller_goes_away_while_it_is_queued_keeps_its_condition()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_write_whose_caller_goes_away_while_it_is_queued_keeps_the_memory_by_which_it_has_grown() {
+    let disk = SimDisk::new(1);
+    let node = start(&disk, true, "delete").await;
+    let settings = [("keyed", "true"), ("compression.type", "uncompressed"), ("max.message.bytes", "16777216")];
+    let settings = settings.map(|(name, value)| (name.into(), value.into()));
+    node.config.send_replace(Arc::new(TopicConfig::from_overrides(&settings.into()).unwrap()));
+    let mut builder = BatchBuilder::new().compression(Compression::Zstd);
+    let zeros = vec![0; 15 << 19];
+    (0..2).for_each(|_| builder.append(Some(&key(1)), Some(&zeros), &[], START).unwrap());
+    let condition = Some(Condition::KeysUnchangedSince(Offset::ZERO));
+    let sent = WriterBatch { batch: builder.build().unwrap(), condition, deadline: soon() };
+    let new_append = || node.partition.new_append_of_writer(&sent, None);
+    // A process has room for eight such batches.
+    let _others: Vec<_> = (0..7).map(|_| new_append().unwrap()).collect();
+
+    let blocker = hold_up_queue(&node, &disk).await;
+    let write = node.partition.append_if_unchanged(new_append().unwrap(), &sent, Offset::ZERO);
+    timeout(MOMENT, write).await.expect_err("it waits in the queue");
+    assert!(matches!(new_append().err(), Some(PartitionError::NoRoomToGrow { .. })));
+
+    blocker.outcome().await.unwrap_err();
+    assert!(new_append().is_ok());
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_offset_outside_the_log_proves_nothing() {
     let node = start(&SimDisk::new(1), true, "delete").await;
     write(&node, &mut Model::new(), &[1, 1, 2], Compression::None).await;

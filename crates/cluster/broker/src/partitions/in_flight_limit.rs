@@ -9,7 +9,7 @@ use crate::error::BrokerError;
 
 impl Partitions {
     /// Reserves `bytes` from the node's in-flight budget for a request, waiting until they are available. The
-    /// listener holds the permit until it has responded to the request. Cancel-safe.
+    /// listener holds the permit until it has responded, and shares it with [`Partitions::submit`]. Cancel-safe.
     ///
     /// # Errors
     /// Returns `THROTTLED` if the budget is still exhausted at the deadline, and `UNAVAILABLE` if the node is

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::request_metrics::Operation;
 use super::schema_checks::{NewRecords, PendingCheck, SchemaCheck};
-use super::{Location, Partitions, Route};
+use super::{BytesPermit, Location, Partitions, Route};
 use crate::error::BrokerError;
 use crate::request::{InTransaction, ProduceData, Produced};
 
@@ -72,6 +72,7 @@ impl Submission {
 impl Partitions {
     /// Validates a batch and queues it for append, unless it has to wait. To pipeline batches to a partition in
     /// order, submit each one after the previous one is queued, and await the [`PendingProduce`]s separately.
+    /// A queued batch keeps the request's `memory` until its outcome, also if nobody waits for that.
     ///
     /// # Errors
     /// Returns an error if the batch was rejected. In that case, nothing is written.
@@ -79,9 +80,10 @@ impl Partitions {
         self: &Arc<Self>,
         location: Location,
         data: ProduceData,
+        memory: Option<Arc<BytesPermit>>,
         deadline: Instant,
     ) -> Result<Submission, BrokerError> {
-        let mut submission = self.submit_held(location, data, deadline)?;
+        let mut submission = self.submit_held(location, data, memory, deadline)?;
         if let Submission::Queued(pending) = &mut submission {
             pending.release();
         }
@@ -97,11 +99,13 @@ impl Partitions {
         self: &Arc<Self>,
         location: Location,
         data: ProduceData,
+        memory: Option<Arc<BytesPermit>>,
         deadline: Instant,
     ) -> Result<Submission, BrokerError> {
         let validated = self.validate(location, data, deadline);
         let (append, produce, waits) =
             validated.inspect_err(|error| self.counters.failed(Operation::Produce, error))?;
+        let append = append.keeping(memory);
         let is_ready = waits.schemas.is_none() && waits.transaction.is_none() && waits.keys_since.is_none();
         Ok(match append.try_admit().filter(|_| is_ready) {
             Some(permit) => {

@@ -44,12 +44,13 @@ pub fn produce<'a>(
             return accept_reply(broker, request);
         }
         let deadline = convert::produce_deadline(request.timeout_ms);
-        let _admitted = broker.partitions().admit(convert::produce_size(&request), deadline).await?;
+        let memory = Arc::new(broker.partitions().admit(convert::produce_size(&request), deadline).await?);
         let location = Forwarding::locate(broker, origin, &request);
         match &location.leader_elsewhere {
             Some(leader) => forward(forwarding, leader, request, deadline).await,
             None => {
-                let submission = broker.partitions().submit(location, parse_data(request)?, deadline)?;
+                let submission =
+                    broker.partitions().submit(location, parse_data(request)?, Some(memory), deadline)?;
                 let produced = submission.queued().await?.await?;
                 Ok(convert::produced(&produced))
             }

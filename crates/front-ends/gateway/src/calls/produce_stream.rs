@@ -12,8 +12,8 @@
 //! Requests for partitions led by another node pass through the same queues. They are then sent to that node
 //! in the same order; see `ProduceUpstreams`.
 //!
-//! The task owns all state of its stream. When the client disconnects, the task ends, drops all requests and
-//! frees their memory.
+//! The task owns all state of its stream. When the client disconnects, the task ends and drops all requests.
+//! Those that a partition has queued go on, and keep their memory until their outcome.
 
 mod partition_queue;
 

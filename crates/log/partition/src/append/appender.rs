@@ -357,5 +357,7 @@ impl<R: Replica> Drop for Appender<R> {
 /// Sends the outcome to the caller. Send errors are ignored, because they mean that the caller has stopped
 /// waiting.
 pub(super) fn respond(reply: Reply, outcome: Result<Appended, PartitionError>) {
+    // The caller's next request must find the memory free.
+    drop(reply.memory);
     let _ = reply.sender.send(outcome);
 }

@@ -10,12 +10,12 @@ use highwater_types::limits::PARTITION_IN_FLIGHT_BYTES_MAX;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
-use super::{AppendHold, Expectation, PendingAppend, Work};
+use super::{AppendHold, Expectation, Memory, PendingAppend, Work};
 use crate::error::PartitionError;
 use crate::partition::Inner;
 use crate::producer_state::FirstSequence;
 use crate::replica::Replica;
-use crate::topic_codec::{Growth, encode_within_budget};
+use crate::topic_codec::encode_within_budget;
 use crate::validation::CheckedBatch;
 
 /// Maximum time that a request waits for this node to start serving as the leader. The limit is short, because
@@ -31,7 +31,7 @@ pub struct NewAppend<R: Replica = RaftGroup> {
     pub(super) bytes: usize,
     pub(super) key_hashes: Box<[u32]>,
     pub(super) deadline: Instant,
-    pub(super) growth: Option<Growth>,
+    pub(super) memory: Memory,
 }
 
 impl<R: Replica> NewAppend<R> {
@@ -42,7 +42,7 @@ impl<R: Replica> NewAppend<R> {
         deadline: Instant,
     ) -> Self {
         let bytes = work.bytes();
-        Self { partition: Arc::clone(partition), work, bytes, key_hashes, deadline, growth: None }
+        Self { partition: Arc::clone(partition), work, bytes, key_hashes, deadline, memory: Memory::default() }
     }
 
     /// Gives a validated batch the topic's codec first, so that the in-flight budget and the log space count it as it
@@ -56,14 +56,24 @@ impl<R: Replica> NewAppend<R> {
         deadline: Instant,
     ) -> Result<Self, PartitionError> {
         let (batch, growth) = encode_within_budget(batch, config)?;
-        Ok(Self { growth, ..Self::new(partition, Work::Batch(batch, first, expected), key_hashes, deadline) })
+        let memory = Memory { _growth: growth.map(Arc::new), _request: None };
+        Ok(Self { memory, ..Self::new(partition, Work::Batch(batch, first, expected), key_hashes, deadline) })
+    }
+
+    /// Keeps the reservation for the request's memory until the append has an outcome, also if its caller goes away.
+    pub fn keeping<T: Send + Sync + 'static>(mut self, reservation: Option<Arc<T>>) -> Self {
+        self.memory._request = reservation.map(|reservation| reservation as Arc<dyn Send + Sync>);
+        self
     }
 
     /// Returns another attempt to append the same batch.
     pub(crate) fn expecting(&self, expected: Expectation) -> Self {
         let Work::Batch(batch, first, _) = &self.work else { unreachable!("only a batch has a condition") };
         let work = Work::Batch(batch.clone(), *first, Some(expected));
-        Self::new(&self.partition, work, self.key_hashes.clone(), self.deadline)
+        Self {
+            memory: self.memory.clone(),
+            ..Self::new(&self.partition, work, self.key_hashes.clone(), self.deadline)
+        }
     }
 
     /// Returns the append's share of the in-flight budget, for [`NewAppend::queue`]. Returns `None` if the

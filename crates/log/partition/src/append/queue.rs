@@ -84,9 +84,9 @@ impl<R: Replica> NewAppend<R> {
 
     /// Like [`NewAppend::queue`], but the append may wait until the hold is dropped.
     pub fn queue_held(self, permit: OwnedSemaphorePermit) -> (PendingAppend, AppendHold<R>) {
-        let Self { partition, work, bytes, key_hashes, deadline, growth } = self;
+        let Self { partition, work, bytes, key_hashes, deadline, memory } = self;
         let (sender, outcome) = oneshot::channel();
-        let reply = Reply { sender, _growth: growth };
+        let reply = Reply { sender, memory };
         let mut state = partition.queue.state.lock();
         state.waiting.push_back(Request { work, bytes, key_hashes, deadline, reply, permit });
         let drains = state.drains;

@@ -216,7 +216,7 @@ impl PartitionQueues {
                 continue;
             }
             let submission = produce::parse_data(request)
-                .and_then(|data| broker.partitions().submit(location, data, queued.deadline));
+                .and_then(|data| broker.partitions().submit(location, data, queued.permit, queued.deadline));
             match submission {
                 Ok(Submission::Queued(pending)) => events.push(outcome_of(key, sequence, pending)),
                 Ok(Submission::Waiting(submitted)) => {

@@ -1,9 +1,12 @@
 //! `AppendBatches`: one leader's part of a write, on both ends of the call. It is never forwarded.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_broker::{Broker, BrokerError, Condition, InTransaction, LeaderHint, ProduceData, Submission};
+use highwater_broker::{
+    Broker, BrokerError, BytesPermit, Condition, InTransaction, LeaderHint, ProduceData, Submission,
+};
 use highwater_proto::internal::v1::append_outcome::Outcome;
 use highwater_proto::internal::v1::{
     AppendBatchesRequest, AppendBatchesResponse, AppendOutcome, PartitionBatch,
@@ -36,8 +39,8 @@ impl Session {
             convert::check_partition_count(request.batches.len())?;
             let bytes = batch_bytes(&request);
             self.count_or_reject(bytes)?;
-            let _admitted = self.broker.partitions().admit(bytes, convert::produce_deadline(0)).await?;
-            let outcomes = append_from(&self.broker, self.origin, request).await?;
+            let memory = Arc::new(self.broker.partitions().admit(bytes, convert::produce_deadline(0)).await?);
+            let outcomes = append_from(&self.broker, self.origin, request, &memory).await?;
             let outcomes = outcomes.into_iter().map(|outcome| AppendOutcome {
                 outcome: Some(match outcome {
                     Ok(offset) => Outcome::BaseOffset(offset.0),
@@ -57,10 +60,11 @@ pub fn append_as_node<'a>(
 ) -> BoxFuture<'a, Result<Offset, BrokerError>> {
     Box::pin(async move {
         let [PartitionBatch { partition, .. }] = request.batches[..] else { panic!("it has one batch") };
-        let _admitted = broker.partitions().admit(batch_bytes(&request), convert::produce_deadline(0)).await?;
+        let memory =
+            Arc::new(broker.partitions().admit(batch_bytes(&request), convert::produce_deadline(0)).await?);
         let mut outcomes = match Forwarding::target(broker, Origin::ThisNode, &request.topic, partition) {
             Some(leader) => append_at(forwarding, &leader, request).await?,
-            None => append_from(broker, Origin::ThisNode, request).await?,
+            None => append_from(broker, Origin::ThisNode, request, &memory).await?,
         };
         outcomes.pop().ok_or_else(missing_result)?
     })
@@ -86,8 +90,9 @@ pub(super) async fn append_at(
 pub(super) async fn append_here(
     broker: &Broker,
     request: AppendBatchesRequest,
+    memory: &Arc<BytesPermit>,
 ) -> Result<Outcomes, BrokerError> {
-    append_from(broker, Origin::Client, request).await
+    append_from(broker, Origin::Client, request, memory).await
 }
 
 /// Holds the batches until all are validated, so that they share a write to the journal.
@@ -95,6 +100,7 @@ async fn append_from(
     broker: &Broker,
     origin: Origin,
     request: AppendBatchesRequest,
+    memory: &Arc<BytesPermit>,
 ) -> Result<Outcomes, BrokerError> {
     let delays_messages = origin != Origin::Client && request.topic == DELAYED_TOPIC;
     let (bytes, deadline) = (batch_bytes(&request), convert::produce_deadline(0));
@@ -107,7 +113,7 @@ async fn append_from(
         let mut location = broker.partitions().locate_here(&topic, PartitionIndex(partition));
         location.is_from_node = delays_messages;
         let data = ProduceData::OfWriter(batch, condition, within.clone());
-        committed(broker.partitions().submit_held(location, data, deadline))
+        committed(broker.partitions().submit_held(location, data, Some(Arc::clone(memory)), deadline))
     };
     let submitted: Vec<_> = sized(bytes, || batches.into_iter().map(submit).collect());
     Ok(join_all(submitted).await)

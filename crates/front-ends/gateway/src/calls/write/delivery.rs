@@ -1,10 +1,11 @@
 //! Takes the batches of a request to their leaders, in one message for each node, and decides which are sent again.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use highwater_broker::{BrokerError, LeaderHint, WriteTarget};
+use highwater_broker::{BrokerError, BytesPermit, LeaderHint, WriteTarget};
 use highwater_proto::internal::v1::{AppendBatchesRequest, PartitionBatch};
 use highwater_proto::v1;
 use highwater_types::limits::BATCH_BYTES_MAX;
@@ -40,6 +41,7 @@ pub(super) struct Delivery<'a> {
     /// Has no batches.
     pub(super) envelope: AppendBatchesRequest,
     pub(super) retry: Retry,
+    pub(super) memory: &'a Arc<BytesPermit>,
 }
 
 /// The batches of one message.
@@ -135,7 +137,7 @@ impl Delivery<'_> {
     async fn send(&self, part: Part) -> Vec<(PartitionBatch, Result<Offset, BrokerError>)> {
         let request = AppendBatchesRequest { batches: part.batches.clone(), ..self.envelope.clone() };
         let outcomes = match &part.leader {
-            None => append_here(&self.session.broker, request).await,
+            None => append_here(&self.session.broker, request, self.memory).await,
             Some(leader) if !self.target.has_conditions() => self.produce_at(leader, request).await,
             Some(leader) => tokio::select! {
                 biased;

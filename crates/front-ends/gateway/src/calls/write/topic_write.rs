@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, Condition, PendingCheck, WriteTarget};
@@ -150,7 +151,8 @@ impl TopicWrite {
             let has_several = self.builders().any(|builder| builder.record_count() > 1);
             let advise = |error| if has_several { advise_on_size(error) } else { error };
             let Built { rounds, checks } = sized(bytes, || self.build()).map_err(advise)?;
-            let _admitted = self.session.broker.partitions().admit(bytes, convert::produce_deadline(0)).await?;
+            let memory =
+                Arc::new(self.session.broker.partitions().admit(bytes, convert::produce_deadline(0)).await?);
             for (partition, check) in checks {
                 check.await.map_err(|error| self.unwritten(partition, error))?;
             }
@@ -170,7 +172,8 @@ impl TopicWrite {
             let (mut offsets, mut result) = (BTreeMap::<u32, Vec<_>>::new(), Ok(next_token));
             for Round { batches, record_counts } in rounds {
                 let (session, target, envelope) = (&self.session, &self.target, envelope.clone());
-                let (base_offsets, error) = Delivery { session, target, envelope, retry }.run(batches).await;
+                let delivery = Delivery { session, target, envelope, retry, memory: &memory };
+                let (base_offsets, error) = delivery.run(batches).await;
                 for (partition, base) in base_offsets {
                     let end = base.plus(record_counts[&partition].into());
                     offsets.entry(partition).or_default().push(base.0..end.0);
