@@ -8,7 +8,8 @@ use std::sync::OnceLock;
 use highwater_types::parallelism;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
-use tokio::task::{JoinError, JoinHandle, block_in_place, spawn_blocking};
+use tokio::task::{JoinError, block_in_place, spawn_blocking};
+use tokio_util::task::AbortOnDropHandle;
 
 /// Threads for one kind of computation. Each kind has its own, so that a slow one does not delay the others.
 #[derive(Debug)]
@@ -43,7 +44,8 @@ impl ComputeThreads {
     }
 
     /// Runs `work` on another thread if it is long. A single-threaded runtime, as in a simulation, always runs it in
-    /// place. The work goes on if the future is dropped, so it should own its memory reservation.
+    /// place. If the future is dropped, work that still waits for its turn is dropped too. Work that has begun goes on,
+    /// so it should own its memory reservation.
     pub async fn run<T: Send + 'static>(
         &'static self,
         effort: Effort,
@@ -62,15 +64,23 @@ impl ComputeThreads {
     }
 
     /// A task waits for the turn, because a caller that is not being polled would keep it from everybody else.
-    fn spawn(&'static self, work: Box<dyn FnOnce() -> Output + Send>) -> JoinHandle<Result<Output, JoinError>> {
-        tokio::spawn(async move {
-            let _turn = self
+    fn spawn(
+        &'static self,
+        work: Box<dyn FnOnce() -> Output + Send>,
+    ) -> AbortOnDropHandle<Result<Output, JoinError>> {
+        AbortOnDropHandle::new(tokio::spawn(async move {
+            let turn = self
                 .turns
                 .get_or_init(|| Semaphore::new(parallelism::scaled(self.threads_max)))
                 .acquire()
                 .await;
-            spawn_blocking(work).await
-        })
+            // Aborting this task does not stop the thread, so the turn goes with the work.
+            spawn_blocking(move || {
+                let _turn = turn;
+                work()
+            })
+            .await
+        }))
     }
 }
 
@@ -86,4 +96,35 @@ pub fn in_place<T>(work: impl FnOnce() -> T) -> T {
 pub async fn polled_in_place<T>(future: impl Future<Output = T>) -> T {
     let mut future = pin!(future);
     poll_fn(|context| in_place(|| future.as_mut().poll(context))).await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use futures_util::FutureExt as _;
+    use tokio::sync::oneshot;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn work_whose_caller_has_gone_leaves_the_line_and_running_work_keeps_its_turn() {
+        static THREADS: ComputeThreads = ComputeThreads::new(1);
+        let ((started, has_started), (_finish, finishes)) = (oneshot::channel(), mpsc::channel::<()>());
+        let running = tokio::spawn(THREADS.run(Effort::Long, move || {
+            started.send(()).unwrap();
+            let _ = finishes.recv();
+        }));
+        has_started.await.unwrap();
+        running.abort();
+        running.await.unwrap_err();
+
+        let (input, outcome) = oneshot::channel();
+        assert!(THREADS.run(Effort::Long, move || input.send(())).now_or_never().is_none());
+        let outcome = timeout(Duration::from_secs(60), outcome).await.expect("the input is freed");
+        assert!(outcome.is_err(), "the work has not run");
+        assert_eq!(THREADS.turns.get().unwrap().available_permits(), 0);
+    }
 }

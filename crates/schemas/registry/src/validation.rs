@@ -69,7 +69,7 @@ impl SchemaChecks for Validator {
 
 impl Job {
     async fn run(self: &Arc<Self>, catalog: Arc<Catalog>) -> Result<Option<Refusal>, BrokerError> {
-        // A request that is dropped frees its records at once, although its place in line stays.
+        // A request that is dropped frees its records at once, unless they are being checked.
         let job = Arc::downgrade(self);
         let checked = VALIDATORS.run(Effort::Long, move || {
             let job = job.upgrade()?;
