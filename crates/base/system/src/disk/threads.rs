@@ -39,11 +39,16 @@ pub struct DiskThreads {
 impl DiskThreads {
     /// Starts no thread until there is work.
     pub fn new(disk: &dyn Disk) -> Self {
-        let queue = |patience| DiskQueue { is_inline: disk.is_simulated(), patience, state: Arc::default() };
+        let queue = |patience| DiskQueue {
+            is_inline: disk.is_simulated(),
+            only_reads: false,
+            patience,
+            state: Arc::default(),
+        };
         Self {
             appends: queue(APPEND_PATIENCE),
             allocations: queue(Duration::ZERO),
-            reads: queue(Duration::ZERO),
+            reads: DiskQueue { only_reads: true, ..queue(Duration::ZERO) },
         }
     }
 
@@ -61,6 +66,8 @@ impl DiskThreads {
 pub struct DiskQueue {
     /// A simulated disk never blocks, and threads would make a simulation irreproducible.
     is_inline: bool,
+    /// Whether a job is pointless without its caller. Clients that repeat a slow read must not make the disk slower.
+    only_reads: bool,
     /// Time without progress after which new work gets another thread.
     patience: Duration,
     state: Arc<Mutex<State>>,
@@ -86,14 +93,20 @@ impl State {
 }
 
 impl DiskQueue {
-    /// Runs `work`, whose panic propagates to the caller. If the future is dropped, the work still runs.
+    /// Runs `work`, whose panic propagates to the caller. If the future is dropped, the work still runs, unless it
+    /// is a read that has not begun.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         if self.is_inline {
             return work();
         }
         let (done, outcome) = oneshot::channel();
-        self.push(Box::new(move || drop(done.send(catch_unwind(AssertUnwindSafe(work))))));
-        let outcome = outcome.await.expect("a job leaves its queue only by running");
+        let only_reads = self.only_reads;
+        self.push(Box::new(move || {
+            if !(only_reads && done.is_closed()) {
+                drop(done.send(catch_unwind(AssertUnwindSafe(work))));
+            }
+        }));
+        let outcome = outcome.await.expect("a job runs while its caller waits");
         outcome.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
@@ -133,6 +146,8 @@ fn drain(shared: &Mutex<State>) {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
     use super::*;
     use crate::disk::RealDisk;
 
@@ -147,6 +162,33 @@ mod tests {
             state.threads
         };
         assert_eq!([(1000, 1), (16, 4), (40, 4), (1000, 4)].map(threads_for), [1, 1, 3, 4]);
+    }
+
+    #[tokio::test]
+    async fn a_slow_disk_is_spared_the_reads_whose_callers_have_gone() {
+        let threads = Arc::new(DiskThreads::new(&RealDisk::new("unused".into())));
+        let (gate, begun) = (Arc::new(tokio::sync::RwLock::new(())), Arc::new(AtomicUsize::new(0)));
+        let closed = gate.write().await;
+        let mut callers = tokio::task::JoinSet::new();
+        for _ in 0..1000 {
+            let (threads, gate, begun) = (Arc::clone(&threads), Arc::clone(&gate), Arc::clone(&begun));
+            let read = move || {
+                begun.fetch_add(1, Ordering::Relaxed);
+                drop(gate.blocking_read());
+            };
+            callers.spawn(async move { threads.reads.run(read).await });
+        }
+        let queued = || {
+            let state = threads.reads.state.lock();
+            state.jobs.len() + state.running.len()
+        };
+        while queued() < 1000 {
+            tokio::task::yield_now().await;
+        }
+        callers.shutdown().await;
+        drop(closed);
+        threads.reads.run(|| ()).await;
+        assert!(begun.load(Ordering::Relaxed) <= THREADS_PER_QUEUE_MAX);
     }
 
     #[tokio::test]
