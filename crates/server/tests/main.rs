@@ -39,6 +39,7 @@ mod hidden_names;
 mod hung_client;
 mod hung_leader;
 mod idle_consumers;
+mod impatient_queue_clients;
 mod inbound_memory;
 mod isolated_leader;
 mod kafka_access;

@@ -72,9 +72,14 @@ pub(crate) async fn get(call: &Call) -> Outcome {
     if settlement == Settlement::Requeue && queue.queue().properties.options.delivery_limit.is_some() {
         drop(deliveries);
     } else {
-        settle(deliveries, settlement, &mut deliverer).await?;
+        // A message whose dead letter is stored must leave its queue.
+        let bytes: usize = deliveries.iter().map(|delivery| content_bytes(&delivery.message.content)).sum();
+        call.api
+            .engine
+            .detached()
+            .run_to_end(bytes, Box::pin(settle(deliveries, settlement, deliverer)))
+            .await?;
     }
-    deliverer.dead_letters.flush().await?;
     call.api.engine.wait_until_left(&members).await;
     Ok(Reply::json(&messages))
 }
@@ -111,7 +116,7 @@ async fn take(
 async fn settle(
     deliveries: Vec<Delivery>,
     settlement: Settlement,
-    deliverer: &mut Deliverer,
+    mut deliverer: Deliverer,
 ) -> Result<(), BrokerError> {
     // A closed tracker means that the client waits, so the outcomes are reported at once.
     let unreported = TaskTracker::new();
@@ -124,7 +129,7 @@ async fn settle(
             (Settlement::Finish, _) | (Settlement::Reject, None) => held.finish(),
         }
     }
-    Ok(())
+    deliverer.dead_letters.flush().await
 }
 
 fn describe(delivery: &Delivery, behind: u64, shown_bytes: usize, allows_text: bool) -> Value {

@@ -23,6 +23,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::consumer::{Consumer, ConsumerOptions, Message};
 use crate::coordinator_calls::CoordinatorCalls;
+use crate::detached_work::DetachedWork;
 use crate::growth_reports::GrowthReports;
 use crate::leader_calls::{self, read_records};
 use crate::length_limit::{LengthLimit, Reservation, rejects_messages};
@@ -74,6 +75,7 @@ pub(crate) struct Shared {
     /// Queues that reject messages above their maximum length, if this node has recently published to them.
     length_limits: Mutex<BTreeMap<TopicId, Arc<LengthLimit>>>,
     growth: GrowthReports,
+    detached: DetachedWork,
     oldest: OldestMessages,
     pub(crate) traffic: Traffic,
     pub(crate) reported: ReportedLogs,
@@ -108,6 +110,7 @@ impl QueueEngine {
             idle_producers: Mutex::default(),
             length_limits: Mutex::default(),
             growth: GrowthReports::default(),
+            detached: DetachedWork::new(stopping.clone()),
             oldest: OldestMessages::default(),
             traffic: Traffic::default(),
             stopping,
@@ -134,6 +137,11 @@ impl QueueEngine {
     /// Returns the timestamps of the oldest messages in the queues that this node coordinates.
     pub fn oldest_messages(&self) -> &OldestMessages {
         &self.0.oldest
+    }
+
+    /// Returns what finishes the work of clients that have gone away.
+    pub fn detached(&self) -> &DetachedWork {
+        &self.0.detached
     }
 
     /// Returns an instance whose consumers are tracked until they have left their queues.

@@ -170,9 +170,14 @@ impl Simulated {
 
     /// Sends a GET request to the HTTP listener. Returns the status and the body.
     pub(crate) async fn http(&self, path: &str) -> (u16, String) {
+        self.send(HttpRequest::get(path)).await
+    }
+
+    /// Like [`Self::http`], for any request. Dropping the future closes the connection.
+    pub(crate) async fn send(&self, request: HttpRequest) -> (u16, String) {
         let (stream, host) =
             (self.http.connect().expect("the node listens"), self.node.http_address().to_string());
-        let response = HttpRequest::get(path).send_over(stream, &host).await.expect("the node responds");
+        let response = request.send_over(stream, &host).await.expect("the node responds");
         (response.status, response.body)
     }
 

@@ -75,16 +75,10 @@ impl QueueSession {
                     messages.push(next?);
                 }
                 left = left.saturating_sub(messages.len() as u64);
-                let turn = Mutex::new(());
-                let moves = messages.into_iter().map(|message| self.move_back(message, &turn));
-                for moved in join_all(moves).await {
+                for moved in self.move_all(messages, &settling).await {
                     match moved {
-                        Ok((mut held, true)) => {
-                            held.note_delivery(&settling);
-                            held.finish();
-                            answer.moved += 1;
-                        }
-                        Ok((held, false)) => kept.push(held),
+                        Ok(None) => answer.moved += 1,
+                        Ok(Some(held)) => kept.push(held),
                         Err(error) => failure = Some(error),
                     }
                 }
@@ -100,17 +94,40 @@ impl QueueSession {
         })
     }
 
-    /// Puts a dead letter back into the queue that it came from. Returns whether this queue exists and accepts it.
+    /// Moves dead letters back, and finishes them even if the client goes away, because they would then be in both queues.
+    /// Returns those that have to stay.
+    async fn move_all(
+        &self,
+        messages: Vec<Message>,
+        settling: &TaskTracker,
+    ) -> Vec<Result<Option<Held>, BrokerError>> {
+        let bytes: usize =
+            messages.iter().filter_map(|message| message.record.value.as_ref()).map(|body| body.len()).sum();
+        let (queues, settling) = (self.clone(), settling.clone());
+        let work = async move {
+            let turn = Mutex::new(());
+            let moves = messages.into_iter().map(|message| queues.move_back(message, &turn, &settling));
+            join_all(moves).await
+        };
+        self.engine.detached().run_to_end(bytes, Box::pin(work)).await
+    }
+
+    /// Puts a dead letter back into the queue that it came from. Returns it if this queue is gone or does not accept it.
     /// Messages for ordered queues are stored one after the other, in the order in which they wait for `turn`.
-    async fn move_back(&self, message: Message, turn: &Mutex<()>) -> Result<(Held, bool), BrokerError> {
+    async fn move_back(
+        &self,
+        message: Message,
+        turn: &Mutex<()>,
+        settling: &TaskTracker,
+    ) -> Result<Option<Held>, BrokerError> {
         let turn = turn.lock().await;
-        let Message { record, held, .. } = message;
+        let Message { record, mut held, .. } = message;
         let record = structured(record);
-        let Some(removal) = last_removal(&record) else { return Ok((held, false)) };
+        let Some(removal) = last_removal(&record) else { return Ok(Some(held)) };
         let origin = match self.find_existing(to::Produce, &removal.queue).await.map_err(broker_error) {
-            Ok(origin) if origin.queue.is_read_only() => return Ok((held, false)),
+            Ok(origin) if origin.queue.is_read_only() => return Ok(Some(held)),
             Ok(origin) => origin,
-            Err(error) if error.code == ErrorCode::UnknownQueue => return Ok((held, false)),
+            Err(error) if error.code == ErrorCode::UnknownQueue => return Ok(Some(held)),
             Err(error) => return Err(error),
         };
         let (record, has_upkeep) = (&restored(record, &removal), has_upkeep(&origin.queue));
@@ -120,13 +137,15 @@ impl QueueSession {
         {
             Err(error) if is_fault_of_message(&error) => {
                 tracing::warn!(queue = %topic.name, %error, "a dead letter was not moved back");
-                return Ok((held, false));
+                return Ok(Some(held));
             }
             stored => stored?,
         }
         if has_upkeep {
             self.engine.note_growth(topic);
         }
-        Ok((held, true))
+        held.note_delivery(settling);
+        held.finish();
+        Ok(None)
     }
 }

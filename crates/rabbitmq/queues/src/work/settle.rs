@@ -45,7 +45,12 @@ impl QueueSession {
             let (leases, delay) = (queue.leases_of(&receipts)?, return_delay::requested(delay_ms));
             let ended = match v1::Outcome::try_from(outcome) {
                 Ok(v1::Outcome::Requeue) => queue.end(&leases, Outcome::Returned { delay }).await?,
-                Ok(v1::Outcome::Reject) => queue.reject(&leases, error).await?,
+                Ok(v1::Outcome::Reject) => {
+                    // A message whose dead letter is stored must leave its queue.
+                    let (bytes, leases) = (error.len() + size_of_val(leases.as_slice()), leases.clone());
+                    let reject = async move { queue.reject(&leases, error).await };
+                    self.engine.detached().run_to_end(bytes, Box::pin(reject)).await?
+                }
                 // A worker that has only forgotten the outcome must not lose its message.
                 Ok(v1::Outcome::Unspecified) if delay_ms > 0 || !error.is_empty() => {
                     return Err(BrokerError::invalid_request(

@@ -1,0 +1,115 @@
+//! Clients of queues that give up a call while the node waits for its disk. The call takes effect in full, or not at all.
+
+use std::time::Duration;
+
+use highwater_harness::HttpRequest;
+use highwater_proto::v1;
+use highwater_proto::v1::work_service_client::WorkServiceClient;
+use highwater_server::NodeConfig;
+use highwater_storage::disk::SimDisk;
+use tokio::time::{sleep, timeout};
+
+use crate::support::simulated::{Simulated, live};
+use crate::support::work_queues::{Queues, create, describe, put, until_length};
+
+const SYNC_MS: u64 = 200;
+/// Time for all that a call has begun, and much less than the timeout of a consumer's session.
+const SETTLING_TIME: Duration = Duration::from_secs(3);
+
+/// A node, and a client that waits only for a certain time.
+struct Scene {
+    node: Simulated,
+    disk: SimDisk,
+    patience: Duration,
+}
+
+/// Runs a scenario once for each of the first syncs, in the middle of which the client gives up.
+fn during_each_sync(scenario: impl AsyncFn(Scene)) {
+    for earlier_syncs in 0..4 {
+        live(async {
+            let disk = SimDisk::new(1);
+            let node =
+                Simulated::with_running_clock_on(&disk, |config| NodeConfig { http_api: true, ..config }).await;
+            let patience = Duration::from_millis(earlier_syncs * SYNC_MS + SYNC_MS / 2);
+            Box::pin(scenario(Scene { node, disk, patience })).await;
+        });
+    }
+}
+
+impl Scene {
+    fn queues(&self) -> Queues {
+        Queues::new(self.node.channel())
+    }
+
+    /// Slows down the disk, and makes a call.
+    async fn give_up_on(&self, call: impl Future) {
+        self.disk.set_sync_delay(SYNC_MS..SYNC_MS + 1);
+        let _ = timeout(self.patience, call).await;
+    }
+
+    async fn let_settle(&self) {
+        self.disk.set_sync_delay(0..0);
+        sleep(SETTLING_TIME).await;
+    }
+
+    /// Returns the number of messages that wait, and of those that are held.
+    async fn length(&self, queue: &str) -> (u64, u64) {
+        let queue = describe(&mut self.queues(), queue).await.queue.expect("always set");
+        (queue.waiting, queue.held)
+    }
+
+    /// Creates the queues "jobs" and "dead", and puts one message into the first.
+    async fn put_job(&self) {
+        create(&mut self.queues(), "jobs", "dead").await;
+        put(&mut self.queues(), "jobs", &["a"]).await;
+        until_length(&mut self.queues(), "jobs", 1, 0).await;
+    }
+
+    /// Leases the job, and returns the call that rejects it.
+    async fn lease_job(&self) -> impl Future<Output = ()> + use<> {
+        let mut work = WorkServiceClient::new(self.node.channel());
+        let take = v1::TakeRequest { queue: "jobs".to_owned(), ..Default::default() };
+        let receipts = vec![work.take(take).await.expect("taken").into_inner().messages.remove(0).receipt];
+        let outcome = v1::Outcome::Reject.into();
+        let reject = v1::SettleRequest { queue: "jobs".to_owned(), receipts, outcome, ..Default::default() };
+        async move {
+            work.settle(reject).await.expect("rejected");
+        }
+    }
+
+    async fn assert_job_exists_once(&self) {
+        self.let_settle().await;
+        let (jobs, dead) = (self.length("jobs").await, self.length("dead").await);
+        assert_eq!(jobs.0 + jobs.1 + dead.0 + dead.1, 1, "{jobs:?} and {dead:?} after {:?}", self.patience);
+    }
+}
+
+#[test]
+fn an_abandoned_rejection_leaves_either_the_message_or_its_dead_letter() {
+    during_each_sync(async |scene: Scene| {
+        scene.put_job().await;
+        scene.give_up_on(scene.lease_job().await).await;
+        scene.assert_job_exists_once().await;
+    });
+}
+
+#[test]
+fn an_abandoned_rejection_of_the_management_api_leaves_either_the_message_or_its_dead_letter() {
+    during_each_sync(async |scene: Scene| {
+        scene.put_job().await;
+        let body = r#"{"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"}"#;
+        scene.give_up_on(scene.node.send(HttpRequest::post("/api/queues/%2F/jobs/get", body))).await;
+        scene.assert_job_exists_once().await;
+    });
+}
+
+#[test]
+fn an_abandoned_redrive_leaves_no_message_in_both_queues() {
+    during_each_sync(async |scene: Scene| {
+        scene.put_job().await;
+        scene.lease_job().await.await;
+        let redrive = v1::RedriveQueueRequest { name: "dead".to_owned(), ..Default::default() };
+        scene.give_up_on(scene.queues().redrive_queue(redrive)).await;
+        scene.assert_job_exists_once().await;
+    });
+}
