@@ -113,3 +113,60 @@ fn an_abandoned_redrive_leaves_no_message_in_both_queues() {
         scene.assert_job_exists_once().await;
     });
 }
+
+/// The queue "jobs" has room for one message. Of two publishers, the first gives up.
+async fn assert_limit_holds(scene: &Scene, publish: impl AsyncFn()) {
+    let request = v1::CreateQueueRequest {
+        name: "jobs".to_owned(),
+        max_messages: Some(1),
+        overflow: v1::QueueOverflow::RejectNew.into(),
+        ..Default::default()
+    };
+    scene.queues().create_queue(request).await.expect("created");
+    let request = v1::SubscribeQueueRequest {
+        queue: "jobs".to_owned(),
+        exchange: "events".to_owned(),
+        routing_keys: vec!["key".to_owned()],
+        ..Default::default()
+    };
+    scene.queues().subscribe_queue(request).await.expect("subscribed");
+    until_length(&mut scene.queues(), "jobs", 0, 0).await;
+
+    scene.give_up_on(publish()).await;
+    // The node must have noticed that the first publisher is gone.
+    sleep(Duration::from_millis(SYNC_MS / 10)).await;
+    publish().await;
+    scene.let_settle().await;
+    assert_eq!(scene.length("jobs").await, (1, 0), "after {:?}", scene.patience);
+}
+
+#[test]
+fn an_abandoned_put_keeps_its_place_in_a_limited_queue() {
+    during_each_sync(async |scene: Scene| {
+        let messages = vec![v1::NewQueueMessage::default()];
+        let request = v1::PutMessagesRequest { queue: "jobs".to_owned(), messages, ..Default::default() };
+        assert_limit_holds(&scene, async || drop(scene.queues().put_messages(request.clone()).await)).await;
+    });
+}
+
+#[test]
+fn an_abandoned_publication_keeps_its_place_in_a_limited_queue() {
+    during_each_sync(async |scene: Scene| {
+        let request = v1::PublishMessagesRequest {
+            exchange: "events".to_owned(),
+            routing_key: "key".to_owned(),
+            messages: vec![v1::NewQueueMessage::default()],
+            ..Default::default()
+        };
+        assert_limit_holds(&scene, async || drop(scene.queues().publish_messages(request.clone()).await)).await;
+    });
+}
+
+#[test]
+fn an_abandoned_publication_of_the_management_api_keeps_its_place_in_a_limited_queue() {
+    during_each_sync(async |scene: Scene| {
+        let body = r#"{"routing_key": "key", "properties": {}, "payload": "a", "payload_encoding": "string"}"#;
+        let request = || HttpRequest::post("/api/exchanges/%2F/events/publish", body);
+        assert_limit_holds(&scene, async || drop(scene.node.send(request()).await)).await;
+    });
+}

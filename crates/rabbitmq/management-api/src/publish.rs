@@ -39,7 +39,8 @@ pub(crate) async fn publish(call: &Call) -> Outcome {
         )));
     }
     let copy_keys = take_copy_keys(&mut content.properties).map_err(Reply::bad_request)?;
-    let counted = call.session.count_or_reject(content_bytes(&content))?;
+    let bytes = content_bytes(&content);
+    let counted = call.session.count_or_reject(bytes)?;
     let routed =
         session.route(exchange, routing_key, copy_keys, content, MissingExchange::Fails, counted).await;
     let publication =
@@ -48,15 +49,18 @@ pub(crate) async fn publish(call: &Call) -> Outcome {
     let mut publishing = session.publishing(Blocking::new(|_| {}));
     let mut dead_letters = session.deliverer().dead_letters;
     publishing.confirm();
-    let store = async {
+    let store = async move {
         let unrouted = publishing.publish(publication, &mut dead_letters).await?;
         publishing.flush().await?;
-        dead_letters.flush().await.map(|()| unrouted.is_none())
+        let has_failed = publishing.confirms.as_ref().is_some_and(Confirms::has_failed);
+        dead_letters.flush().await.map(|()| (unrouted.is_none(), has_failed))
     };
-    let is_routed = timeout(STORE_TIMEOUT, store).await.map_err(|_| {
+    // Goes on if the client goes away, so that the message keeps its places, and reaches all of its queues.
+    let stored = call.api.engine.detached().run_to_end(bytes, Box::pin(timeout(STORE_TIMEOUT, store))).await;
+    let (is_routed, has_failed) = stored.map_err(|_| {
         Reply::unavailable("the message may not be stored, because a queue has no leader or a disk is full")
     })??;
-    if publishing.confirms.as_ref().is_some_and(Confirms::has_failed) {
+    if has_failed {
         return Err(Reply::bad_request("a queue has rejected the message: check its length limit"));
     }
     Ok(Reply::json(&json!({ "routed": is_routed })))

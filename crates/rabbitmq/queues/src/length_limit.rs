@@ -114,6 +114,11 @@ impl LengthLimit {
         queue: &QueueTopic,
         options: &QueueOptions,
     ) -> Result<Room, BrokerError> {
+        // The count may miss a message that is stored in the meantime, and no longer in flight afterwards.
+        let (in_flight, in_flight_bytes) = {
+            let left = self.left.lock();
+            (left.in_flight, left.in_flight_bytes)
+        };
         let (backlog, waiting_bytes) = match options.bytes_max {
             Some(_) => {
                 let backlog = sizes.update(engine, queue, None).await?;
@@ -126,8 +131,8 @@ impl LengthLimit {
         let mut left = self.left.lock();
         let free = |max: Option<u64>, used: u64| max.map_or(u64::MAX, |max| max.saturating_sub(used));
         let room = Room {
-            messages: free(options.messages_max, waiting + left.in_flight),
-            bytes: free(options.bytes_max, waiting_bytes + left.in_flight_bytes),
+            messages: free(options.messages_max, waiting + in_flight.max(left.in_flight)),
+            bytes: free(options.bytes_max, waiting_bytes + in_flight_bytes.max(left.in_flight_bytes)),
         };
         (left.messages, left.bytes) = (room.messages.div_ceil(4), room.bytes.div_ceil(4));
         left.measured_at = Some(Instant::now());

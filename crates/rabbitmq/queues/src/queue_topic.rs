@@ -57,6 +57,12 @@ impl From<QueueOnTopic> for QueueTopic {
 }
 
 impl QueueTopic {
+    /// Returns whether the node may go on with an append that its client has given up. In an ordered queue, that attempt
+    /// could arrive after the client's next messages.
+    pub(crate) fn may_append_late(&self) -> bool {
+        !self.is_ordered
+    }
+
     pub(crate) fn partition_id(&self) -> PartitionId {
         PartitionId { topic: self.id, index: self.partition }
     }

@@ -58,7 +58,7 @@ impl QueueSession {
                 check_schemas(&self.broker, topic.id, &batch.records).await?;
             }
             let queues = u32::try_from(batches.len()).unwrap_or(u32::MAX);
-            try_join_all(batches.iter().map(|(topic, batch)| self.store_batch(topic, batch))).await?;
+            try_join_all(batches.into_iter().map(|(topic, batch)| self.store_to_end(topic, batch))).await?;
             Ok(queues)
         })
     }
@@ -85,6 +85,17 @@ impl QueueSession {
             batch.needs_upkeep |= needs_upkeep;
         }
         Ok(())
+    }
+
+    /// Goes on if the client goes away, so that the messages keep their places, and reach all of their queues.
+    async fn store_to_end(&self, topic: QueueTopic, batch: Batch) -> Result<(), BrokerError> {
+        if !topic.may_append_late() {
+            return self.store_batch(&topic, &batch).await;
+        }
+        let bytes: usize = batch.records.iter().map(prost::Message::encoded_len).sum();
+        let queues = self.clone();
+        let store = async move { queues.store_batch(&topic, &batch).await };
+        self.engine.detached().run_to_end(bytes, Box::pin(store)).await
     }
 
     /// Stores the messages for one queue. Retries while the queue has no leader. Otherwise, the client would also publish

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use super::{broker_error, full_queue};
 use crate::api_messages::{has_upkeep, new_record};
+use crate::length_limit::rejects_messages;
 use crate::message::{ROUTING_KEY, write_sender};
 use crate::ordered::Stamp;
 use crate::queue_writer::{first_token, stamp_of};
@@ -84,7 +85,7 @@ impl QueueSession {
         stamp: Option<Stamp>,
     ) -> Result<(), BrokerError> {
         let (topic, options) = (QueueTopic::from(queue.clone()), &queue.queue.properties.options);
-        // The places stay reserved until the queue contains the messages.
+        // The places stay reserved until the queue contains the messages, even if the client goes away.
         let mut places = Vec::with_capacity(request.messages.len());
         for message in &request.messages {
             let Some(place) = self.engine.reserve(&topic, options, message.body.len() as u64).await? else {
@@ -95,15 +96,23 @@ impl QueueSession {
         let expires = request.messages.iter().any(|message| message.ttl_ms.is_some());
         let records = request.messages.into_iter().map(|message| self.signed_record(queue, message));
         let records = records.collect::<Result<Vec<_>, _>>()?;
-        if places.len() == records.len() {
-            self.store(&topic, records, stamp).await?;
-        } else {
+        if places.len() < records.len() {
             drop(places);
             // An earlier attempt of this very request may have filled the queue.
             let Some(stamp) = stamp else { return Err(full_queue(&request.queue)) };
             if !self.engine.has_stamped(&topic, records, stamp).await? {
                 return Err(full_queue(&request.queue));
             }
+        } else if rejects_messages(options) && (stamp.is_some() || topic.may_append_late()) {
+            let bytes: usize = records.iter().map(prost::Message::encoded_len).sum();
+            let (queues, topic) = (self.clone(), topic.clone());
+            let store = async move {
+                let _places = places;
+                queues.store(&topic, records, stamp).await
+            };
+            self.engine.detached().run_to_end(bytes, Box::pin(store)).await?;
+        } else {
+            self.store(&topic, records, stamp).await?;
         }
         if expires || has_upkeep(&queue.queue) {
             self.engine.note_growth(&topic);
