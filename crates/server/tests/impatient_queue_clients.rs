@@ -10,7 +10,7 @@ use highwater_storage::disk::SimDisk;
 use tokio::time::{sleep, timeout};
 
 use crate::support::simulated::{Simulated, live};
-use crate::support::work_queues::{Queues, create, describe, put, until_length};
+use crate::support::work_queues::{Queues, Taker, create, describe, put, until_length};
 
 const SYNC_MS: u64 = 200;
 /// Time for all that a call has begun, and much less than the timeout of a consumer's session.
@@ -168,5 +168,15 @@ fn an_abandoned_publication_of_the_management_api_keeps_its_place_in_a_limited_q
         let body = r#"{"routing_key": "key", "properties": {}, "payload": "a", "payload_encoding": "string"}"#;
         let request = || HttpRequest::post("/api/exchanges/%2F/events/publish", body);
         assert_limit_holds(&scene, async || drop(scene.node.send(request()).await)).await;
+    });
+}
+
+#[test]
+fn a_consumer_that_goes_away_while_it_joins_holds_no_message() {
+    during_each_sync(async |scene: Scene| {
+        scene.put_job().await;
+        scene.give_up_on(Taker::start(&mut scene.queues(), "jobs", 10)).await;
+        scene.let_settle().await;
+        assert_eq!(scene.length("jobs").await, (1, 0), "after {:?}", scene.patience);
     });
 }

@@ -83,7 +83,7 @@ pub struct Consumer {
 impl Consumer {
     /// Joins the share group of a queue, and starts to receive messages. `ends` is the part of the log that the consumer
     /// knows. If the queue has priorities, the coordinator must know those of all messages in this part first.
-    /// `membership` is dropped once the consumer has left the group.
+    /// `membership` is dropped once the consumer has left the group. Cancel-safe: the messages return to the queue.
     pub(crate) async fn start(
         calls: CoordinatorCalls,
         log: Arc<QueueLog>,
@@ -96,15 +96,21 @@ impl Consumer {
         let (capacity, capacities) = watch::channel(options.capacity);
         let (mut session, settler, outcomes) =
             Session::new(calls, log, options, id.clone(), capacities, batches)?;
-        session.join(ends).await?;
-        let has_messages = session.has_messages();
+        let (joined, has_joined) = oneshot::channel();
         let (is_idle, idle) = oneshot::channel();
-        let session = tokio::spawn(session.run(is_idle));
         let (is_member, left) = oneshot::channel();
+        // The task joins, so that the consumer also leaves if its client goes away before the coordinator has answered.
         tokio::spawn(async move {
-            settler.run(session).await;
+            let outcome = session.join(ends).await.map(|()| session.has_messages());
+            let is_in_group = outcome.is_ok();
+            // Ignore the error, which means that the client is gone.
+            let _ = joined.send(outcome);
+            if is_in_group {
+                settler.run(tokio::spawn(session.run(is_idle))).await;
+            }
             drop((membership, is_member));
         });
+        let has_messages = has_joined.await.map_err(|_| shutting_down())??;
         Ok(Self {
             id: Some(id),
             batches: received_batches,

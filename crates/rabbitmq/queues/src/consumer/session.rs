@@ -508,8 +508,10 @@ impl Session {
                 logs: vec![reported],
                 held: self.held_ranges(),
             };
+            // After its first join, a closed consumer may still have to claim the messages that its client holds.
+            let is_wanted = self.has_joined || !self.batches.is_closed();
             match self.calls.join(request).await {
-                Err(error) if error.code.is_retriable() && Instant::now() < deadline => {
+                Err(error) if error.code.is_retriable() && is_wanted && Instant::now() < deadline => {
                     sleep(pause).await;
                     pause = RETRY_INTERVAL.min(pause * 2);
                 }
