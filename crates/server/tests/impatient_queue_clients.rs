@@ -9,7 +9,9 @@ use highwater_server::NodeConfig;
 use highwater_storage::disk::SimDisk;
 use tokio::time::{sleep, timeout};
 
-use crate::support::simulated::{Simulated, live};
+use crate::support::append_at;
+use crate::support::share_member::{ACCEPT, Member, deliveries};
+use crate::support::simulated::{NOW, Simulated, live};
 use crate::support::work_queues::{Queues, Taker, create, describe, put, until_length};
 
 const SYNC_MS: u64 = 200;
@@ -178,5 +180,26 @@ fn a_consumer_that_goes_away_while_it_joins_holds_no_message() {
         scene.give_up_on(Taker::start(&mut scene.queues(), "jobs", 10)).await;
         scene.let_settle().await;
         assert_eq!(scene.length("jobs").await, (1, 0), "after {:?}", scene.patience);
+    });
+}
+
+#[test]
+fn all_acknowledgements_of_a_share_fetch_count_although_its_connection_closes() {
+    during_each_sync(async |scene: Scene| {
+        scene.node.create("jobs", 2).await;
+        for partition in 0..2 {
+            append_at(&mut scene.node.log(), "jobs", partition, b"a", NOW).await;
+        }
+        let mut hasty = Member::join_over(scene.node.kafka_client(), "a", "jobs").await;
+        let mut held = 0;
+        while held < 2 {
+            held += hasty.receive().await.len();
+        }
+        scene.give_up_on(hasty.fetch(&[(0, 0..1, ACCEPT), (1, 0..1, ACCEPT)])).await;
+        drop(hasty);
+        scene.let_settle().await;
+
+        let mut next = Member::join_over(scene.node.kafka_client(), "b", "jobs").await;
+        assert_eq!(deliveries(next.fetch(&[]).await), [], "after {:?}", scene.patience);
     });
 }

@@ -143,7 +143,7 @@ async fn run<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     stopping: CancellationToken,
 ) -> Result<(), ConnectionError> {
     let started = InProgress::new(KAFKA_PIPELINED_REQUESTS_MAX);
-    let client_left = CancellationToken::new();
+    let client_left = requests.client_left.clone();
     let mut respond = std::pin::pin!(respond(&started, writer, stats, &client_left));
     let received = tokio::select! {
         // Poll `receive` before `respond`, as `InProgress` requires.
@@ -211,9 +211,9 @@ async fn unless_out_of_touch(
 }
 
 /// Returns whether a request can wait for minutes, for something that only its client needs. A waiting `JoinGroup`
-/// would even keep a dead member in its group.
+/// would even keep a dead member in its group. A `ShareFetch` has acknowledgements too, so it ends its wait itself.
 fn is_long_poll(api: Api) -> bool {
-    matches!(api, Api::Fetch | Api::ShareFetch | Api::JoinGroup | Api::SyncGroup)
+    matches!(api, Api::Fetch | Api::JoinGroup | Api::SyncGroup)
 }
 
 /// Receives the requests from one connection.
@@ -243,6 +243,7 @@ struct Requests<R> {
     group_members: Arc<Mutex<GroupMembers>>,
     former_member: Arc<FormerMember>,
     produces: TaskTracker,
+    client_left: CancellationToken,
     /// Semaphore with one permit, so that only one request runs at a time. A produce request releases the
     /// permit as soon as its batches are queued.
     turn: Arc<Semaphore>,
@@ -279,6 +280,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             group_members: Arc::default(),
             former_member: Arc::default(),
             produces: TaskTracker::new(),
+            client_left: CancellationToken::new(),
             turn,
             pause: Duration::ZERO,
             connected_at: Instant::now(),
@@ -351,6 +353,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             group_members: Arc::clone(&self.group_members),
             former_member: Arc::clone(&self.former_member),
             produces: self.produces.clone(),
+            client_left: self.client_left.clone(),
             memory: permit.clone(),
         };
         let is_pipelined = matches!(request, Request::Produce(_));

@@ -12,6 +12,7 @@ use highwater_kafka_wire::{ErrorCode as Kafka, Frame, Message, Request, RequestH
 use highwater_queues::QueueEngine;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::caller::Caller;
@@ -56,6 +57,8 @@ pub(crate) struct Call {
     pub(crate) former_member: Arc<FormerMember>,
     /// Tracks the connection's produce requests from when their batches are queued until all outcomes are known.
     pub(crate) produces: TaskTracker,
+    /// Cancelled when no more requests can arrive.
+    pub(crate) client_left: CancellationToken,
     /// Reserved for a large request. The batches that it queues share it.
     pub(crate) memory: Option<Arc<BytesPermit>>,
 }

@@ -87,7 +87,7 @@ impl Handler {
             *session = None;
         } else if !request.is_renew_ack && request.max_records > 0 {
             let outcomes;
-            (outcomes, pause) = partitions.fetch(turn, limits(&request)).await;
+            (outcomes, pause) = partitions.fetch(turn, limits(&request), &call.client_left).await;
             for (id, outcome) in outcomes {
                 self.add_outcome(&mut response, id, outcome);
             }

@@ -14,6 +14,7 @@ use highwater_types::limits::PARTITIONS_PER_REQUEST_MAX;
 use highwater_types::{Offset, PartitionId};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
 
 use super::shared_partition::{Acknowledgement, Acquired, SharedPartition};
 use super::{AcknowledgeError, ShareContext};
@@ -110,15 +111,17 @@ impl SharedPartitions {
     }
 
     /// Acquires records for the client. Waits while there are none. Also returns the partitions that cannot be
-    /// read, and how long the client must pause for its quota.
+    /// read, and how long the client must pause for its quota. `client_left` ends the wait. Not cancel-safe, because
+    /// a message could stay in its queue although its dead letter is stored.
     pub fn fetch<'a>(
         &'a mut self,
         turn: FetchTurn<'a>,
         limits: FetchLimits,
+        client_left: &'a CancellationToken,
     ) -> BoxFuture<'a, (Vec<Outcome>, Duration)> {
         Box::pin(async move {
             let deadline = Instant::now() + limits.wait;
-            loop {
+            while !client_left.is_cancelled() {
                 self.fetched_at = Instant::now();
                 self.look_after().await;
                 let (outcomes, is_news) = self.acquire(turn.rights(), limits).await;
@@ -127,8 +130,9 @@ impl SharedPartitions {
                         outcomes.iter().flat_map(|(_, outcome)| outcome).map(Acquired::size_bytes).sum();
                     return (outcomes, turn.finish(bytes));
                 }
-                self.wait(deadline.min(Instant::now() + WAIT_MAX)).await;
+                client_left.run_until_cancelled(self.wait(deadline.min(Instant::now() + WAIT_MAX))).await;
             }
+            (Vec::new(), turn.finish(0))
         })
     }
 
