@@ -1,15 +1,21 @@
 //! Clients of queues that give up a call while the node waits for its disk. The call takes effect in full, or not at all.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_harness::HttpRequest;
+use highwater_harness::{HttpRequest, eventually, soon};
 use highwater_proto::v1;
+use highwater_proto::v1::rabbit_mq_service_client::RabbitMqServiceClient;
 use highwater_proto::v1::work_service_client::WorkServiceClient;
-use highwater_server::NodeConfig;
+use highwater_server::{NodeConfig, NodeData, NodeEnvironment};
 use highwater_storage::disk::SimDisk;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::support::append_at;
+use crate::support::gated_disk::GatedDisk;
+use crate::support::secure_node::{ADMIN, SecureNode};
 use crate::support::share_member::{ACCEPT, Member, deliveries};
 use crate::support::simulated::{NOW, Simulated, live};
 use crate::support::work_queues::{Queues, Taker, create, describe, put, until_length};
@@ -202,4 +208,52 @@ fn all_acknowledgements_of_a_share_fetch_count_although_its_connection_closes() 
         let mut next = Member::join_over(scene.node.kafka_client(), "b", "jobs").await;
         assert_eq!(deliveries(next.fetch(&[]).await), [], "after {:?}", scene.patience);
     });
+}
+
+#[test]
+fn an_abandoned_change_of_one_limit_is_not_undone_by_the_change_of_another() {
+    during_each_sync(async |scene: Scene| {
+        let set = |limit: &str| HttpRequest::put(&format!("/api/vhost-limits/%2F/{limit}"), r#"{"value": 5}"#);
+        scene.give_up_on(scene.node.send(set("max-queues"))).await;
+        assert_eq!(scene.node.send(set("max-connections")).await.0, 204);
+        scene.let_settle().await;
+        let (_, limits) = scene.node.http("/api/vhost-limits/%2F").await;
+        assert!(limits.contains("max-queues") && limits.contains("max-connections"), "{limits}");
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_creator_of_a_host_gets_its_permissions_although_its_first_request_is_abandoned() {
+    // clerk:s3cret:word
+    const LOGIN: &str = "Basic Y2xlcms6czNjcmV0OndvcmQ=";
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let (disk, gate) = GatedDisk::new(directory.path());
+    let node = SecureNode::start_on(
+        &[],
+        |config| config.http_api = true,
+        async |parts| NodeEnvironment { data: NodeData::Disk(Arc::new(disk)), ..parts },
+    )
+    .await;
+    let definition = r#"{"name": "clerk", "password": "s3cret:word", "tags": "administrator"}"#.to_owned();
+    let clerk = v1::SetDefinitionRequest { kind: "users".to_owned(), definition };
+    RabbitMqServiceClient::new(node.channel(ADMIN).await).set_definition(clerk).await.expect("created");
+    let address = node.node.node.http_address();
+    let status_of = async |request: HttpRequest| {
+        request.header("authorization", LOGIN).send(address).await.expect("the node responds").status
+    };
+
+    gate.close();
+    let mut stream = TcpStream::connect(address).await.expect("the node listens");
+    let request = format!("PUT /api/vhosts/shop HTTP/1.1\r\nhost: {address}\r\nauthorization: {LOGIN}\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.expect("sent");
+    soon("the node stores the host", gate.holds_one()).await;
+    stream.shutdown().await.expect("closed");
+    let _ = soon("the node closes the connection", stream.read_to_end(&mut Vec::new())).await;
+    gate.open();
+
+    assert!(matches!(status_of(HttpRequest::put("/api/vhosts/shop", "")).await, 201 | 204));
+    eventually("the creator has permissions", async || {
+        status_of(HttpRequest::get("/api/permissions/shop/clerk")).await == 200
+    })
+    .await;
 }

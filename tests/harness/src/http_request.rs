@@ -35,7 +35,16 @@ impl HttpRequest {
 
     /// Prepares a `POST` request.
     pub fn post(path: &str, body: &str) -> Self {
-        let request = Self { target: format!("POST {path}"), headers: String::new(), body: body.to_owned() };
+        Self::with_body(format!("POST {path}"), body)
+    }
+
+    /// Prepares a `PUT` request.
+    pub fn put(path: &str, body: &str) -> Self {
+        Self::with_body(format!("PUT {path}"), body)
+    }
+
+    fn with_body(target: String, body: &str) -> Self {
+        let request = Self { target, headers: String::new(), body: body.to_owned() };
         request.header("content-length", &body.len().to_string())
     }
 

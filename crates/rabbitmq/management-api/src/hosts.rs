@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use highwater_definitions::{Kind, Object};
+use highwater_gateway::access::Rights;
+use highwater_management::ManagementSession;
 use highwater_routing::VirtualHost;
 use serde_json::{Value, json};
 
@@ -36,12 +38,17 @@ pub(crate) async fn put(call: &Call) -> Outcome {
         ));
     }
     body["name"] = call.variable("vhost").into();
-    let (is_new, rights) =
-        (call.management.put(Object::read(Kind::Host, &body)?).await?, call.session.rights());
-    // As in RabbitMQ, the creator of a host gets all permissions there.
+    // A retry would find that the host exists, and give no permissions.
+    let store = store(call.management.clone(), call.session.rights().clone(), body);
+    call.api.engine.detached().run_to_end(call.request.body().len(), Box::pin(store)).await
+}
+
+/// As in RabbitMQ, the creator of a host gets all permissions there.
+async fn store(management: ManagementSession, rights: Rights, host: Value) -> Outcome {
+    let is_new = management.put(Object::read(Kind::Host, &host)?).await?;
     if is_new && rights.account().is_some() {
-        let all = json!({ "vhost": body["name"], "user": rights.user(), "configure": ".*", "write": ".*", "read": ".*" });
-        call.management.put(Object::read(Kind::Permission, &all)?).await?;
+        let all = json!({ "vhost": host["name"], "user": rights.user(), "configure": ".*", "write": ".*", "read": ".*" });
+        management.put(Object::read(Kind::Permission, &all)?).await?;
     }
     Ok(Reply::stored(is_new))
 }

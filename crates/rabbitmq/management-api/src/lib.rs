@@ -45,7 +45,7 @@ use self::call::Call;
 use self::query::Query;
 use self::reply::{Outcome, Reply};
 
-/// The management API of a running node. It has no task of its own.
+/// The management API of a running node. It has no task while nobody uses it.
 pub struct ManagementApi {
     /// Lists and changes the objects.
     pub management: Management,

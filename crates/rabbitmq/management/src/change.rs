@@ -1,5 +1,7 @@
 //! Creates, changes and deletes single objects, and knows the right that each change needs.
 
+use std::sync::Arc;
+
 use highwater_access::{AccountChange, AccountEdit, Authority, PasswordChange, Role};
 use highwater_broker::{AccessRecords, BrokerError};
 use highwater_definitions::{Change, HostLimits, Key, Kind, Object, Outcome, Plan, Problems};
@@ -16,11 +18,11 @@ impl ManagementSession {
     /// same properties. A queue never adopts a topic.
     pub fn put(&self, object: Object) -> Answer<'_, bool> {
         Box::pin(async move {
-            let _turn = match object {
-                Object::Host(_) | Object::HostLimits(..) => Some(self.turns.settings.lock().await),
-                _ => None,
-            };
-            self.store(object).await
+            if !matches!(object, Object::Host(_) | Object::HostLimits(..)) {
+                return self.store(object).await;
+            }
+            let session = self.clone();
+            self.in_turn(Box::pin(async move { session.store(object).await })).await
         })
     }
 
@@ -28,17 +30,32 @@ impl ManagementSession {
     pub fn set_limit<'a>(&'a self, key: &'a Key, limit: &'a str, value: Option<i64>) -> Answer<'a, ()> {
         Box::pin(async move {
             self.rights().require_role(Role::Administrator)?;
-            let _turn = self.turns.settings.lock().await;
             let owner = if key.kind == Kind::User { key.clone() } else { Key::new(Kind::Host, &key.host, "") };
-            let mut json = self.get(&owner).await?.to_json();
-            json["limits"][limit] = value.unwrap_or(-1).into();
-            match Object::read(owner.kind, &json)? {
-                Object::User(user) => {
-                    self.edit_account(user.name, AccountEdit::SetLimits(user.limits.unwrap_or_default())).await
-                }
-                host => self.store(host).await.map(drop),
-            }
+            let (session, limit) = (self.clone(), limit.to_owned());
+            self.in_turn(Box::pin(async move { session.store_limit(&owner, &limit, value).await })).await
         })
+    }
+
+    async fn store_limit(&self, owner: &Key, limit: &str, value: Option<i64>) -> Result<(), ManagementError> {
+        let mut json = self.get(owner).await?.to_json();
+        json["limits"][limit] = value.unwrap_or(-1).into();
+        match Object::read(owner.kind, &json)? {
+            Object::User(user) => {
+                self.edit_account(user.name, AccountEdit::SetLimits(user.limits.unwrap_or_default())).await
+            }
+            host => self.store(host).await.map(drop),
+        }
+    }
+
+    /// Changes settings after all earlier changes. The turn lasts until the change has an outcome, even if its client goes
+    /// away, because the next one would start from outdated settings.
+    async fn in_turn<T: Send + 'static>(&self, change: Answer<'static, T>) -> Result<T, ManagementError> {
+        let turn = Arc::clone(&self.turns.settings).lock_owned().await;
+        let change = async move {
+            let _turn = turn;
+            change.await
+        };
+        self.engine.detached().run_to_end(0, Box::pin(change)).await
     }
 
     /// Deletes an object. Exchanges, queues and bindings are deleted by a `QueueSession`, which knows their conditions.

@@ -37,7 +37,7 @@ pub struct Management {
 #[derive(Clone)]
 pub struct ManagementSession {
     pub(crate) broker: Arc<Broker>,
-    engine: QueueEngine,
+    pub(crate) engine: QueueEngine,
     pub(crate) session: Session,
     pub(crate) queues: QueueSession,
     pub(crate) turns: Arc<Turns>,
@@ -47,7 +47,7 @@ pub struct ManagementSession {
 #[derive(Default)]
 pub(crate) struct Turns {
     /// The settings of a host or a user are replaced as a whole, so one change could undo another.
-    pub(crate) settings: Mutex<()>,
+    pub(crate) settings: Arc<Mutex<()>>,
     /// A parsed file takes much more memory than its request.
     pub(crate) import: Mutex<()>,
 }
