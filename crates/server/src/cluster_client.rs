@@ -17,10 +17,11 @@ use highwater_broker::{
 use highwater_gateway::convert::broker_error::from_status;
 use highwater_gateway::convert::node_report::{node_report, partition_id, read_location, write_location};
 use highwater_gateway::dial::{CONNECT_TIMEOUT, Dial, endpoint};
+use highwater_gateway::grpc_client;
 use highwater_peer::PeerTransport;
 use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
-use highwater_types::{ClusterId, ErrorCode, Incarnation, NodeId, PartitionId, Term, limits};
+use highwater_types::{ClusterId, ErrorCode, Incarnation, NodeId, PartitionId, Term};
 use parking_lot::Mutex;
 use tonic::transport::Channel;
 
@@ -83,7 +84,7 @@ impl ClusterClient {
 }
 
 fn client(channels: &Channels, address: &str) -> Result<ClusterServiceClient<Channel>, BrokerError> {
-    channels.to(address).map(ClusterServiceClient::new)
+    Ok(grpc_client!(ClusterServiceClient, channels.to(address)?))
 }
 
 /// Requests the identity of the node at `address`.
@@ -167,7 +168,7 @@ impl Remote for ClusterClient {
         own: &NodeLocation,
     ) -> Result<Vec<NodeLocation>, BrokerError> {
         // Not through `channels`: the metadata may say that the seed's address belongs to another node.
-        let mut client = ClusterServiceClient::new((self.channels.dial)(endpoint(address)?));
+        let mut client = grpc_client!(ClusterServiceClient, (self.channels.dial)(endpoint(address)?));
         let request =
             v1::FindNodesRequest { cluster_id: cluster.to_string(), sender: Some(write_location(own)) };
         let found = tokio::time::timeout(CONNECT_TIMEOUT, client.find_nodes(request)).await;
@@ -176,7 +177,7 @@ impl Remote for ClusterClient {
     }
 
     async fn report(&self, node: NodeId, address: &str) -> Result<NodeReport, BrokerError> {
-        let mut client = self.client(address)?.max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        let mut client = self.client(address)?;
         let reported = client.report_node(v1::ReportNodeRequest {}).await;
         let report = reported.map_err(|status| from_status(&status))?.into_inner();
         if report.node_id != node.0 {
@@ -203,8 +204,7 @@ impl Remote for ClusterClient {
     }
 
     async fn call_coordinator(&self, address: &str, call: Bytes) -> Result<Bytes, BrokerError> {
-        // The list of a shard's ids can have tens of megabytes.
-        let mut client = self.client(address)?.max_decoding_message_size(usize::MAX);
+        let mut client = self.client(address)?;
         let answered = client.call_coordinator(v1::CallCoordinatorRequest { call }).await;
         Ok(answered.map_err(|status| from_status(&status))?.into_inner().answer)
     }
@@ -215,8 +215,7 @@ impl Remote for ClusterClient {
     }
 
     async fn call_backups(&self, address: &str, call: Bytes) -> Result<Bytes, BrokerError> {
-        // The answer has snapshots of groups and whole manifests.
-        let mut client = self.client(address)?.max_decoding_message_size(usize::MAX);
+        let mut client = self.client(address)?;
         Ok(client
             .call_backups(v1::CallBackupsRequest { call })
             .await

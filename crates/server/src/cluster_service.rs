@@ -12,11 +12,11 @@ use highwater_gateway::convert;
 use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::convert::node_report::{full_report, read_location, topic_bytes, write_location};
 use highwater_gateway::forward::Origin;
-use highwater_gateway::{Gateway, Session};
+use highwater_gateway::{Gateway, Session, grpc_server};
 use highwater_grpc_api::StartingNode;
 use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
-use highwater_types::{ErrorCode, Incarnation, NodeId, PartitionId, Term, limits};
+use highwater_types::{ErrorCode, Incarnation, NodeId, PartitionId, Term};
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
@@ -36,7 +36,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn into_routes(self) -> Routes {
-        Routes::new(ClusterServiceServer::new(self).max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX))
+        Routes::new(grpc_server!(ClusterServiceServer, self))
     }
 
     fn broker(&self) -> Result<&Broker, Status> {

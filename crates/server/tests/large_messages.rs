@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use highwater_harness::soon;
+use highwater_harness::{eventually_some, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::log_service_client::LogServiceClient;
+use highwater_proto::v1::record_service_client::RecordServiceClient;
 
 use crate::support::clusters::leader;
 use crate::support::work_queues::{Queues, Taker, body, create, put, queues, until_length};
-use crate::support::{TestNode, append, at, data, three_nodes};
+use crate::support::{TestNode, append, at, code, data, fetch, three_nodes};
 
 const LIMIT: u32 = 4 << 20;
 const TOPIC: [(&str, &str); 1] = [("max.message.bytes", "8388608")];
@@ -124,6 +125,87 @@ async fn a_message_that_breaks_a_stream_neither_blocks_its_neighbours_nor_counts
     drop(broken);
     let after = Taker::start(&mut queues, "jobs", 10).await.next().await;
     assert_eq!((body(&after), after.returns), ("after", 0));
+}
+
+/// Returns the offsets of all records that a request finds.
+async fn read_all(node: &TestNode, mut request: v1::ReadRequest) -> Result<Vec<i64>, String> {
+    let mut client = RecordServiceClient::new(node.connect().await).max_decoding_message_size(usize::MAX);
+    let mut offsets = Vec::new();
+    loop {
+        let page = soon("a page", client.read(request.clone())).await.map_err(|status| code(&status))?;
+        let page = page.into_inner();
+        offsets.extend(page.records.iter().map(|record| record.offset));
+        if page.is_at_end {
+            return Ok(offsets);
+        }
+        request.cursor = page.cursor;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_node_writes_and_reads_records_above_the_default_limit_as_their_leader_does() {
+    let nodes = three_nodes().await;
+    nodes[0].create_replicated("orders", 1, 1, &[TOPIC[0], ("keyed", "true")]).await;
+    leader(&nodes, "orders", 0).await;
+    // Compression must not make the forwarded batch small.
+    let mut state = 1_u64;
+    let mut noise = || {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        state.to_be_bytes()[0]
+    };
+    let value: Vec<u8> = (0..5 << 20).map(|_| noise()).collect();
+    let record = v1::NewRecord { key: Some("ada".into()), value: Some(value.into()), ..Default::default() };
+    let write = v1::WriteRequest { topic: "orders".to_owned(), records: vec![record], ..Default::default() };
+    for node in &nodes {
+        RecordServiceClient::new(node.connect().await).write(write.clone()).await.expect("written");
+    }
+
+    let max_message_bytes = 20 << 20;
+    let topic = v1::ReadRequest { topic: "orders".to_owned(), max_message_bytes, ..Default::default() };
+    let key = v1::ReadRequest { partition_of_key: Some("ada".into()), only_key: true, ..topic.clone() };
+    let latest = v1::ReadRequest { only_latest: true, ..key.clone() };
+    for node in &nodes {
+        for (request, offsets) in [(&topic, vec![0, 1, 2]), (&key, vec![0, 1, 2]), (&latest, vec![2])] {
+            assert_eq!(read_all(node, request.clone()).await, Ok(offsets), "{request:?}");
+            let of_stock_client = v1::ReadRequest { max_message_bytes: 0, ..request.clone() };
+            assert_eq!(read_all(node, of_stock_client).await.unwrap_err(), "MESSAGE_TOO_LARGE", "{request:?}");
+        }
+        let request = v1::FetchRequest { max_message_bytes, ..fetch("orders", 0, 2) };
+        assert_eq!(next_offsets(node.log().await.fetch(request).await.expect("read").into_inner()), [Ok(3)]);
+        assert_eq!(node.http("/v1/topics/orders/records?key=ada&only_latest=true").await.0, 200);
+
+        let mut client = RecordServiceClient::new(node.connect().await).max_decoding_message_size(usize::MAX);
+        let (group, topics) = (format!("group-{}", node.node.id()), vec!["orders".to_owned()]);
+        let start = v1::StartPosition { position: Some(v1::start_position::Position::Offset(2)) };
+        let mut poll =
+            v1::PollRequest { group, topics, start: Some(start), max_message_bytes, ..Default::default() };
+        let polled = eventually_some("the member gets a record", async || {
+            let response = client.poll(poll.clone()).await.expect("polled").into_inner();
+            poll.token = response.token;
+            response.records.first().map(|record| record.offset)
+        });
+        assert_eq!(polled.await, 2);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_node_takes_queue_messages_and_lists_above_the_default_limit() {
+    let nodes = three_nodes().await;
+    create(&mut queues(&nodes[0]).await, "jobs", "").await;
+    leader(&nodes, "jobs", 0).await;
+    for node in &nodes {
+        let mut queues = queues(node).await.max_decoding_message_size(usize::MAX);
+        put(&mut queues, "jobs", &[large().as_str()]).await;
+        let mut taker = Taker::start(&mut queues, "jobs", 1).await;
+        let message = taker.next().await;
+        assert_eq!(body(&message).len(), large().len());
+        taker.finish(&message).await;
+        taker.close().await;
+
+        let request = v1::DescribeTopicsRequest { names: vec!["x".repeat(200); 25_000], ..Default::default() };
+        let refused = node.admin().await.describe_topics(request).await.expect_err("too many names");
+        assert_eq!(code(&refused), "INVALID_REQUEST");
+    }
 }
 
 #[tokio::test]

@@ -256,6 +256,34 @@ fn only_the_login_of_a_front_end_can_give_the_rights_of_a_node() {
     assert_eq!(found, [Path::new("crates/front-ends/grpc-api/src/login_layer.rs")]);
 }
 
+/// With tonic's default of 4 MiB, a call would work on the leader and fail through any other node.
+#[test]
+fn a_node_builds_its_grpc_clients_and_services_in_one_way() {
+    const DECIDES: &str = "crates/front-ends/gateway/src/grpc_limits.rs";
+    const NOT_IN_A_NODE: [&str; 2] = ["crates/client", "crates/base/proto"];
+    const CONSTRUCTORS: [&str; 6] = [
+        "ServiceClient::",
+        "ServiceServer::",
+        "ServiceClient as",
+        "ServiceServer as",
+        "Grpc::new",
+        "Grpc::with",
+    ];
+    let mut found = Vec::new();
+    for (path, text) in sources() {
+        let is_product = path.starts_with("crates") && source_directory(&path).is_some();
+        if !is_product || NOT_IN_A_NODE.iter().any(|other| path.starts_with(other)) {
+            continue;
+        }
+        for (number, line) in code_only(&text).lines().enumerate() {
+            if CONSTRUCTORS.iter().any(|constructor| line.contains(constructor)) {
+                found.push(format!("{}:{}", path.display(), number + 1));
+            }
+        }
+    }
+    assert!(found.is_empty(), "use the macros of {DECIDES}:\n  {}", found.join("\n  "));
+}
+
 /// A crate is compiled on one core, and as a whole after each change. Comments and unit tests cost no room.
 #[test]
 fn no_crate_has_more_than_twenty_thousand_lines_of_code() {

@@ -123,7 +123,7 @@ pub const FETCH_WAIT_MS_MAX: u64 = 5 * 60 * 1000;
 pub const CONNECTIONS_MAX: usize = 10_000;
 /// Maximum number of concurrent streams per connection.
 pub const STREAMS_PER_CONNECTION_MAX: u32 = 256;
-/// Maximum size of a gRPC message sent by a node. The largest messages are fetch responses.
+/// Maximum size of a page of records or messages, and of any response that the Rust client accepts.
 pub const GRPC_MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// Size of the largest message that gRPC's clients accept by default.
 pub const GRPC_CLIENT_MESSAGE_BYTES: usize = 4 << 20;

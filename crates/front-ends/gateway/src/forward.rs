@@ -30,14 +30,14 @@ use highwater_types::{ErrorCode, NodeId, PartitionIndex, limits};
 use tokio::time::{Instant, timeout_at};
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
-use tonic::{ConnectError, Request, Response, Status};
+use tonic::{Code, ConnectError, Request, Response, Status};
 
 use self::connection_pool::{Lane, Metered, Pool};
 use crate::access::Rights;
-use crate::convert;
 use crate::convert::broker_error::from_status;
 use crate::dial::Dial;
 use crate::request_id::propagate_request_id;
+use crate::{convert, grpc_client};
 
 pub use self::caller::caller_named_in;
 pub(crate) use self::connection_pool::CallSlot;
@@ -141,8 +141,7 @@ impl Forwarding {
     /// Returns a client for `LogService` calls with small responses.
     pub fn log(&self, leader: &LeaderHint) -> Result<PooledClient<LogServiceClient<Channel>>, BrokerError> {
         let (channel, slot) = self.pool.channel(&leader.address, Lane::Prompt)?;
-        let client = LogServiceClient::new(channel).max_encoding_message_size(limits::GRPC_REQUEST_BYTES_MAX);
-        Ok(PooledClient { client, slot })
+        Ok(PooledClient { client: grpc_client!(LogServiceClient, channel), slot })
     }
 
     /// Returns a client for `LogService` calls that return records. Memory for the records is reserved in the
@@ -153,8 +152,7 @@ impl Forwarding {
         wait: Duration,
     ) -> Result<PooledClient<LogServiceClient<Metered>>, BrokerError> {
         let (channel, slot) = self.pool.metered(&leader.address, Lane::of(wait))?;
-        let client = LogServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-        Ok(PooledClient { client, slot })
+        Ok(PooledClient { client: grpc_client!(LogServiceClient, channel), slot })
     }
 
     /// Returns a client for `AdminService` calls.
@@ -163,8 +161,7 @@ impl Forwarding {
         leader: &LeaderHint,
     ) -> Result<PooledClient<AdminServiceClient<Channel>>, BrokerError> {
         let (channel, slot) = self.pool.channel(&leader.address, Lane::Prompt)?;
-        let client = AdminServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-        Ok(PooledClient { client, slot })
+        Ok(PooledClient { client: grpc_client!(AdminServiceClient, channel), slot })
     }
 
     pub(crate) fn cluster(
@@ -172,7 +169,17 @@ impl Forwarding {
         node: &LeaderHint,
     ) -> Result<PooledClient<ClusterServiceClient<Channel>>, BrokerError> {
         let (channel, slot) = self.pool.channel(&node.address, Lane::Prompt)?;
-        Ok(PooledClient { client: ClusterServiceClient::new(channel), slot })
+        Ok(PooledClient { client: grpc_client!(ClusterServiceClient, channel), slot })
+    }
+
+    /// Like [`Self::records`], for `ReadKey`.
+    pub(crate) fn keys(
+        &self,
+        leader: &LeaderHint,
+        wait: Duration,
+    ) -> Result<PooledClient<ClusterServiceClient<Metered>>, BrokerError> {
+        let (channel, slot) = self.pool.metered(&leader.address, Lane::of(wait))?;
+        Ok(PooledClient { client: grpc_client!(ClusterServiceClient, channel), slot })
     }
 
     /// Returns a client for `MonitorService` calls.
@@ -181,9 +188,7 @@ impl Forwarding {
         node: &LeaderHint,
     ) -> Result<PooledClient<MonitorServiceClient<Channel>>, BrokerError> {
         let (channel, slot) = self.pool.channel(&node.address, Lane::Prompt)?;
-        let client =
-            MonitorServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-        Ok(PooledClient { client, slot })
+        Ok(PooledClient { client: grpc_client!(MonitorServiceClient, channel), slot })
     }
 
     /// Returns a client for `ActivityService` calls.
@@ -192,9 +197,7 @@ impl Forwarding {
         node: &LeaderHint,
     ) -> Result<PooledClient<ActivityServiceClient<Channel>>, BrokerError> {
         let (channel, slot) = self.pool.channel(&node.address, Lane::Prompt)?;
-        let client =
-            ActivityServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-        Ok(PooledClient { client, slot })
+        Ok(PooledClient { client: grpc_client!(ActivityServiceClient, channel), slot })
     }
 
     /// Returns a client for `ShareGroupService` calls. The other node may `wait` before it responds.
@@ -204,9 +207,7 @@ impl Forwarding {
         wait: Duration,
     ) -> Result<PooledClient<ShareGroupServiceClient<Channel>>, BrokerError> {
         let (channel, slot) = self.pool.channel(&coordinator.address, Lane::of(wait))?;
-        let client =
-            ShareGroupServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-        Ok(PooledClient { client, slot })
+        Ok(PooledClient { client: grpc_client!(ShareGroupServiceClient, channel), slot })
     }
 
     /// Returns a client for `GroupService` calls. The other node may `wait` before it responds.
@@ -216,10 +217,7 @@ impl Forwarding {
         wait: Duration,
     ) -> Result<PooledClient<GroupServiceClient<Channel>>, BrokerError> {
         let (channel, slot) = self.pool.channel(&leader.address, Lane::of(wait))?;
-        let client = GroupServiceClient::new(channel)
-            .max_encoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
-            .max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-        Ok(PooledClient { client, slot })
+        Ok(PooledClient { client: grpc_client!(GroupServiceClient, channel), slot })
     }
 }
 
@@ -257,6 +255,11 @@ pub(crate) fn call_error(leader: &LeaderHint, kind: CallKind, status: &Status) -
         let message =
             format!("the leader, node {node} at {address}, cannot be reached: {why}; nothing was sent");
         return BrokerError::new(ErrorCode::Unavailable, message);
+    }
+    // This is how tonic refuses a message above a limit. A retry would fail too.
+    if status.code() == Code::OutOfRange {
+        let message = format!("a message is too large for the leader, node {node} at {address}: {why}");
+        return BrokerError::new(ErrorCode::MessageTooLarge, message);
     }
     response_lost(leader, kind, why)
 }

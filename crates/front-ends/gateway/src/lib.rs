@@ -24,6 +24,7 @@ pub mod dial;
 pub mod forward;
 mod gateway;
 mod grant;
+mod grpc_limits;
 pub mod inbound_body;
 pub mod inbound_budget;
 mod local_partitions;

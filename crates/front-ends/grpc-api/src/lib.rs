@@ -34,7 +34,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use highwater_gateway::access::{Principal, Rights};
 use highwater_gateway::forward::Origin;
-use highwater_gateway::{Gateway, OutboundBudget, Session};
+use highwater_gateway::{Gateway, OutboundBudget, Session, grpc_server};
 use highwater_listener::silent_clients::{FROZEN_AFTER, PING_AFTER};
 use highwater_listener::{Budgets, ClientConnection};
 use highwater_management::Management;
@@ -132,34 +132,19 @@ struct Api {
 
 impl Api {
     fn add_services(&self, routes: Routes) -> Routes {
-        let log = LogServiceServer::new(self.clone())
-            .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
-            .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-        let records = RecordServiceServer::new(self.clone())
-            .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
-            .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-        let groups = GroupServiceServer::new(self.clone())
-            .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
-            .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-        let queues = QueueServiceServer::new(self.clone())
-            .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
-            .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         routes
-            .add_service(log)
-            .add_service(records)
-            .add_service(groups)
-            .add_service(queues)
-            .add_service(
-                RabbitMqServiceServer::new(self.clone())
-                    .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX),
-            )
-            .add_service(WorkServiceServer::new(self.clone()))
-            .add_service(MonitorServiceServer::new(self.clone()))
-            .add_service(TransactionServiceServer::new(self.clone()))
-            .add_service(SchemaServiceServer::new(self.clone()))
-            .add_service(BackupServiceServer::new(self.clone()))
-            .add_service(AccessServiceServer::new(self.clone()))
-            .add_service(AdminServiceServer::new(self.clone()))
+            .add_service(grpc_server!(LogServiceServer, self.clone()))
+            .add_service(grpc_server!(RecordServiceServer, self.clone()))
+            .add_service(grpc_server!(GroupServiceServer, self.clone()))
+            .add_service(grpc_server!(QueueServiceServer, self.clone()))
+            .add_service(grpc_server!(RabbitMqServiceServer, self.clone()))
+            .add_service(grpc_server!(WorkServiceServer, self.clone()))
+            .add_service(grpc_server!(MonitorServiceServer, self.clone()))
+            .add_service(grpc_server!(TransactionServiceServer, self.clone()))
+            .add_service(grpc_server!(SchemaServiceServer, self.clone()))
+            .add_service(grpc_server!(BackupServiceServer, self.clone()))
+            .add_service(grpc_server!(AccessServiceServer, self.clone()))
+            .add_service(grpc_server!(AdminServiceServer, self.clone()))
     }
 
     /// Opens a session for the sender of a call, whom the login layer has identified.

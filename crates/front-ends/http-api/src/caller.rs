@@ -6,12 +6,12 @@ use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
 use highwater_gateway::access::Rights;
+use highwater_gateway::grpc_client;
 use highwater_listener::connection::ConnectionInfo;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::v1::schema_service_client::SchemaServiceClient;
 use highwater_proto::v1::work_service_client::WorkServiceClient;
-use highwater_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
 use tonic::Status;
@@ -49,19 +49,19 @@ pub(crate) struct Caller {
 
 impl Caller {
     pub(crate) fn admin(&self) -> AdminServiceClient<Self> {
-        AdminServiceClient::new(self.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+        grpc_client!(AdminServiceClient, self.clone())
     }
 
     pub(crate) fn queues(&self) -> QueueServiceClient<Self> {
-        QueueServiceClient::new(self.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+        grpc_client!(QueueServiceClient, self.clone())
     }
 
     pub(crate) fn schemas(&self) -> SchemaServiceClient<Self> {
-        SchemaServiceClient::new(self.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+        grpc_client!(SchemaServiceClient, self.clone())
     }
 
     pub(crate) fn work(&self) -> WorkServiceClient<Self> {
-        WorkServiceClient::new(self.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+        grpc_client!(WorkServiceClient, self.clone())
     }
 
     /// Shows work that bypasses the services in their metrics, and in the log of slow and failed calls.
@@ -89,7 +89,7 @@ impl Caller {
     ) -> Result<DynamicMessage, Failure> {
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
         let path = path.try_into().expect("the names of methods are ASCII");
-        let mut grpc = Grpc::new(self.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+        let mut grpc = grpc_client!(Grpc, self.clone());
         Ok(grpc.unary(tonic::Request::new(request), path, DynamicCodec(method.output())).await?.into_inner())
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use highwater_access::Role;
 use highwater_diagnosis::{ClusterStatus, Finding};
+use highwater_gateway::grpc_client;
 use highwater_proto::v1;
 use highwater_proto::v1::transaction_service_client::TransactionServiceClient;
 use tokio::time::timeout;
@@ -17,7 +18,7 @@ const TRANSACTIONS_TIMEOUT: Duration = Duration::from_millis(500);
 pub(crate) async fn health(caller: &Caller, _: v1::GetHealthRequest) -> Result<v1::ClusterHealth, Failure> {
     let status = caller.admin().get_cluster_status(v1::GetClusterStatusRequest::default()).await?.into_inner();
     let mut judged = ClusterStatus::from(status.clone());
-    let mut transactions = TransactionServiceClient::new(caller.clone());
+    let mut transactions = grpc_client!(TransactionServiceClient, caller.clone());
     let listing = transactions.list_transactions(v1::ListTransactionsRequest::default());
     if let Ok(Ok(listed)) = timeout(TRANSACTIONS_TIMEOUT, listing).await {
         judged.note_transactions(listed.into_inner().transactions);

@@ -1,8 +1,8 @@
 //! The route for the members of consumer groups: `Poll`, with keys and values as text.
 
+use highwater_gateway::grpc_client;
 use highwater_proto::v1;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
-use highwater_types::limits::GRPC_MESSAGE_BYTES_MAX;
 
 use crate::caller::Caller;
 use crate::content::record_to_json;
@@ -13,7 +13,7 @@ pub(crate) async fn poll(caller: &Caller, mut request: v1::PollRequest) -> Resul
     if request.max_message_bytes == 0 {
         request.max_message_bytes = u32::MAX;
     }
-    let mut client = RecordServiceClient::new(caller.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+    let mut client = grpc_client!(RecordServiceClient, caller.clone());
     let v1::PollResponse { records, token, lease_expired, errors, lost_records, owned_partitions, held_back } =
         client.poll(request).await?.into_inner();
     let records = records.into_iter().map(record_to_json).collect();

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use highwater_broker::QueueOnTopic;
 use highwater_consumer_groups::share::QueueState;
+use highwater_gateway::grpc_server;
 use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::activity_service_server::{ActivityService, ActivityServiceServer};
 use highwater_queues::QueueKey;
@@ -24,8 +25,7 @@ const SHARDS_TIMEOUT: Duration = Duration::from_millis(700);
 impl Monitor {
     /// Adds the `ActivityService` to the services that a node offers to the other nodes.
     pub fn add_activity_service(self: &Arc<Self>, routes: Routes) -> Routes {
-        let service = ActivityServiceServer::new(Reports(Arc::clone(self)));
-        routes.add_service(service.max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX))
+        routes.add_service(grpc_server!(ActivityServiceServer, Reports(Arc::clone(self)), only_for_nodes))
     }
 
     pub(crate) async fn own_report(&self, request: &v1::ActivityRequest) -> v1::ActivityReport {

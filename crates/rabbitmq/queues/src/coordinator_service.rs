@@ -10,9 +10,10 @@ use highwater_consumer_groups::share::PartitionLog;
 use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::forward::forwarded_by;
+use highwater_gateway::grpc_server;
 use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::share_group_service_server::{ShareGroupService, ShareGroupServiceServer};
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, limits};
+use highwater_types::{ErrorCode, LeaderEpoch, Offset};
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
@@ -26,10 +27,8 @@ use crate::stream::ConsumerCounts;
 
 /// Adds the service to those that a node offers to the other nodes.
 pub fn add_coordinator_service(routes: Routes, engine: &QueueEngine) -> Routes {
-    // A consumer lists all records that it holds when it joins a new coordinator.
-    let service =
-        ShareGroupServiceServer::new(ShareGroups(engine.0.calls.clone(), engine.0.stream_consumers.clone()));
-    routes.add_service(service.max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX))
+    let groups = ShareGroups(engine.0.calls.clone(), engine.0.stream_consumers.clone());
+    routes.add_service(grpc_server!(ShareGroupServiceServer, groups, only_for_nodes))
 }
 
 /// Implements the `ShareGroupService`.

@@ -143,8 +143,9 @@ async fn read_at(
     request: ReadKeyRequest,
 ) -> Result<ReadKeyResponse, BrokerError> {
     let Some(leader) = leader else { return read_here(&session.broker, request).await };
-    let PooledClient { mut client, slot: _slot } = session.forwarding.cluster(leader)?;
-    let deadline = deadline_after(Duration::from_millis(request.max_wait_ms.into()) + SEARCH_TIME_MAX);
+    let wait = Duration::from_millis(request.max_wait_ms.into());
+    let PooledClient { mut client, slot: _slot } = session.forwarding.keys(leader, wait)?;
+    let deadline = deadline_after(wait + SEARCH_TIME_MAX);
     await_response(leader, CallKind::Read, deadline, client.read_key(session.forwarding.request(request))).await
 }
 
