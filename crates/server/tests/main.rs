@@ -66,6 +66,7 @@ mod late_replica;
 mod login_floods;
 mod login_tokens;
 mod long_computations;
+mod lost_log_ends;
 mod metrics;
 mod offsets_beyond_the_end;
 mod ordered_queues;

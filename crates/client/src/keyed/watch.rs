@@ -93,8 +93,8 @@ impl KeyWatch {
     /// Cancel-safe.
     ///
     /// # Errors
-    /// Returns an error if the topic is not keyed or was deleted, if the position is outside the log, or if the
-    /// partition stays unavailable.
+    /// Returns an error if the topic is not keyed or was deleted, if the position is outside the log or among
+    /// records that a restore has lost, or if the partition stays unavailable.
     pub async fn next_page(&mut self) -> Result<KeyPage, ClientError> {
         let page = match self.page.take() {
             Some(page) => page,

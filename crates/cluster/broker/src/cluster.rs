@@ -28,7 +28,9 @@ use std::sync::atomic::AtomicBool;
 
 use highwater_consensus::{RaftGroup, RaftHost};
 use highwater_consumer_groups::TopicPartitions;
-use highwater_controller::{FeatureLevel, MetadataCommand, MetadataImage, NodeMode, NodeRegistration};
+use highwater_controller::{
+    FeatureLevel, MetadataCommand, MetadataImage, NodeMode, NodeRegistration, RestoredFrom,
+};
 use highwater_routing::NodeProcess;
 use highwater_types::{Clock, ClusterId, Gather as _, Incarnation, NodeId, ProcessEpoch, TimestampMs, TopicId};
 use parking_lot::Mutex;
@@ -169,6 +171,11 @@ impl Cluster {
     /// Returns whether this cluster was filled from a backup.
     pub fn is_restored(&self) -> bool {
         self.image().backup().restored_from.is_some()
+    }
+
+    /// Returns where a topic was restored from, if it was.
+    pub fn restored_from(&self, topic: &str) -> Option<RestoredFrom> {
+        self.image().topic_by_name(topic)?.restored_from
     }
 
     /// Returns the newest metadata version applied by this node.

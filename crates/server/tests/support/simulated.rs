@@ -114,7 +114,7 @@ impl Simulated {
         clock: Arc<dyn Clock>,
         change: impl FnOnce(NodeConfig) -> NodeConfig,
     ) -> Self {
-        let config = change(NodeConfig::local(PathBuf::from("simulated")));
+        let config = change(NodeConfig { http_api: true, ..NodeConfig::local(PathBuf::from("simulated")) });
         let (grpc, grpc_listener) = network.listen(config.grpc);
         let (http, http_listener) = network.listen(config.http);
         let (peer, peer_listener) = network.listen(config.peer);

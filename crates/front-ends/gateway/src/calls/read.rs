@@ -3,6 +3,7 @@
 mod cursor;
 mod key_reader;
 mod leaders;
+mod lost_records;
 mod newest_first;
 mod page;
 mod page_reader;

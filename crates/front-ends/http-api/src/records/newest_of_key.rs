@@ -59,6 +59,7 @@ impl NewestOfKey {
     /// Returns the next older records. Cancel-safe.
     pub(super) async fn next_page(&mut self, options: &PageOptions) -> Result<Page, BrokerError> {
         let (mut page, limit) = (Page::default(), options.records_max as usize);
+        self.position.check_logs().await?;
         let (readable_end, held_back) = self.find_end(options).await?;
         page.held_back = held_back.max(self.held_back);
         let log_start = offset_of(&self.reader_near(0).await?);
@@ -96,7 +97,7 @@ impl NewestOfKey {
         }
         page.remaining = u64::try_from(end.saturating_sub(log_start)).unwrap_or(0);
         page.is_at_end = page.remaining == 0;
-        self.position = self.reader_at(self.key.clone(), Start::Exactly(Offset(end))).await?;
+        self.position = self.reader_near(end).await?;
         self.held_back = page.held_back;
         Ok(page)
     }

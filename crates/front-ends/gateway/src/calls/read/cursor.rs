@@ -39,11 +39,14 @@ pub(super) struct Cursor {
     /// Whether the key's last record before the offset was no tombstone.
     #[prost(bool, tag = 14)]
     pub(super) knows_value: bool,
+    /// When the topic was restored with its cluster, or 0. Missing up to version 0.5.
+    #[prost(int64, optional, tag = 15)]
+    pub(super) restored_at_ms: Option<i64>,
 }
 
 /// The cursor of a reader that goes backward. Its lists have other tags, so that no node takes it for a [`Cursor`].
 ///
-/// Invariant: the three lists have the same length. They lack the partitions that have no older records.
+/// Invariant: the first three lists have the same length. All lack the partitions that have no older records.
 #[derive(Message)]
 pub(super) struct BackwardCursor {
     #[prost(string, tag = 1)]
@@ -63,6 +66,13 @@ pub(super) struct BackwardCursor {
     /// The most that an earlier page has found behind open transactions.
     #[prost(uint64, tag = 13)]
     pub(super) held_back: u64,
+    /// As in a [`Cursor`].
+    #[prost(int64, optional, tag = 15)]
+    pub(super) restored_at_ms: Option<i64>,
+    /// The epoch in which each end was last valid, or 0, as the difference to the previous partition's. Missing up to
+    /// version 0.5.
+    #[prost(sint64, repeated, tag = 16)]
+    pub(super) epoch_steps: Vec<i64>,
 }
 
 impl Cursor {
@@ -91,6 +101,18 @@ impl BackwardCursor {
     pub(super) fn to_text(&self) -> String {
         URL_SAFE_NO_PAD.encode(self.encode_to_vec())
     }
+}
+
+/// Returns the difference of each number to the one before it.
+pub(super) fn to_steps(numbers: impl Iterator<Item = i64>) -> Vec<i64> {
+    numbers.scan(0, |previous, number| Some(number.wrapping_sub(std::mem::replace(previous, number)))).collect()
+}
+
+pub(super) fn from_steps(steps: Vec<i64>) -> impl Iterator<Item = i64> {
+    steps.into_iter().scan(0_i64, |number, step| {
+        *number = number.wrapping_add(step);
+        Some(*number)
+    })
 }
 
 fn decode<M: Message + Default>(text: &str) -> Option<M> {

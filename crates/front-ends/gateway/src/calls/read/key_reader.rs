@@ -11,6 +11,7 @@ use highwater_proto::v1;
 use highwater_types::PartitionIndex;
 use tokio::time::Instant;
 
+use super::lost_records::epoch_or_0;
 use super::page::Offer;
 use super::page_reader::{FETCH_BYTES_MAX, SEARCH_TIME};
 use super::{PAGE_RECORDS_MAX, Page, PageOptions, Position, Topic, wait_time};
@@ -81,6 +82,10 @@ impl KeyFilter {
         let leader = session.leader_to_read(topic, at.partition);
         let call = Box::pin(read_at(session, leader.as_ref(), request));
         let read = session.while_leading(leader.as_ref(), topic, at.partition, call).await;
+        let reliance = at.reliance();
+        if reliance.is_in_doubt(read.as_ref().map(|read| read.data.as_ref()?.leader_epoch)) {
+            session.require_logs(topic, vec![reliance]).await?;
+        }
         let ReadKeyResponse { data, examined_bytes } =
             read.map_err(|error| session.read_error(topic, at.partition, error))?;
         let data = data.ok_or_else(missing_result)?;
@@ -95,7 +100,7 @@ impl KeyFilter {
         page.remaining = data.high_watermark.abs_diff(next);
         (page.held_back, page.is_at_end) = (data.held_back, page.remaining == 0);
         at.offset = next;
-        at.leader_epoch = data.leader_epoch.and_then(|epoch| epoch.try_into().ok()).unwrap_or(0);
+        at.leader_epoch = epoch_or_0(data.leader_epoch);
         Ok(page)
     }
 }

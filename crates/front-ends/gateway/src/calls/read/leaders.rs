@@ -22,7 +22,7 @@ use crate::{Session, convert};
 /// Time until the first look at whether a silent node still leads, and between later ones.
 const LEADER_CHECKS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(500));
 
-/// The answers to the [`queries`] of one partition.
+/// The answers to the queries for one partition.
 type Bounds = Result<Vec<v1::OffsetResult>, BrokerError>;
 
 impl Session {
@@ -52,12 +52,19 @@ impl Session {
         partitions: &[u32],
         start: StartAt,
     ) -> Vec<Bounds> {
+        let queries: Vec<_> = partitions.iter().map(|index| queries(PartitionIndex(*index), start)).collect();
+        self.look_up(topic, &queries).await
+    }
+
+    /// Takes the same number of queries for each partition, from 1 to [`QUERIES_PER_PARTITION_MAX`].
+    pub(super) async fn look_up(&self, topic: &Topic, queries: &[Vec<v1::OffsetQuery>]) -> Vec<Bounds> {
+        let partitions: Vec<u32> = queries.iter().map(|of_partition| of_partition[0].partition).collect();
         let parts = split_by_leader(partitions.iter().map(|partition| self.leader_to_read(topic, *partition)));
         let (mut places, mut calls) = (Vec::new(), Vec::new());
         for LeaderPart { leader, indexes } in parts {
             for chunk in indexes.chunks(limits::PARTITIONS_PER_REQUEST_MAX / QUERIES_PER_PARTITION_MAX) {
-                let asked = chunk.iter().map(|index| partitions[*index]).collect();
-                calls.push(self.look_up_at(leader.clone(), topic, asked, start));
+                let asked = chunk.iter().flat_map(|index| queries[*index].iter().copied()).collect();
+                calls.push(self.look_up_at(leader.clone(), topic, asked, chunk.len()));
                 places.extend_from_slice(chunk);
             }
         }
@@ -73,22 +80,19 @@ impl Session {
         &'a self,
         leader: Option<LeaderHint>,
         topic: &'a Topic,
-        partitions: Vec<u32>,
-        start: StartAt,
+        queries: Vec<v1::OffsetQuery>,
+        partitions: usize,
     ) -> BoxFuture<'a, Vec<Bounds>> {
-        let request = v1::ListOffsetsRequest {
-            topic: topic.name.clone(),
-            topic_id: topic.id.clone(),
-            queries: partitions.iter().flat_map(|index| queries(PartitionIndex(*index), start)).collect(),
-        };
+        let first = queries[0].partition;
+        let request = v1::ListOffsetsRequest { topic: topic.name.clone(), topic_id: topic.id.clone(), queries };
         let asked = request.queries.len();
         let call = list_offsets(&self.broker, &self.forwarding, self.origin, request);
         Box::pin(async move {
-            match self.while_leading(leader.as_ref(), topic, partitions[0], call).await {
+            match self.while_leading(leader.as_ref(), topic, first, call).await {
                 Ok(listed) if listed.results.len() == asked => {
-                    listed.results.chunks(asked / partitions.len()).map(without_error).collect()
+                    listed.results.chunks(asked / partitions).map(without_error).collect()
                 }
-                other => vec![Err(other.err().unwrap_or_else(missing_result)); partitions.len()],
+                other => vec![Err(other.err().unwrap_or_else(missing_result)); partitions],
             }
         })
     }

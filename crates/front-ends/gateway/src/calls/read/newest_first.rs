@@ -7,6 +7,7 @@
 mod merge;
 mod window;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures_util::future::{BoxFuture, join_all};
@@ -14,13 +15,14 @@ use highwater_access::Transfer;
 use highwater_broker::{BrokerError, OutboundBytes, StartAt};
 use highwater_proto::v1;
 use highwater_proto::v1::offset_result::Result as Lookup;
-use highwater_types::{ErrorCode, Offset, TimestampMs};
+use highwater_types::{ErrorCode, Gather as _, Offset, TimestampMs};
 use prost::Message as _;
 use tokio::time::Instant;
 
 use self::merge::{Merge, Place};
 use self::window::Window;
-use super::cursor::BackwardCursor;
+use super::cursor::{BackwardCursor, from_steps, to_steps};
+use super::lost_records::{Reliance, epoch_or_0};
 use super::page_reader::{SEARCH_TIME, outcome};
 use super::topic_reader::{check_size, find_again};
 use super::{Page, PageOptions, Topic, TopicReader};
@@ -37,9 +39,13 @@ pub struct NewestFirstReader {
     session: Session,
     topic: Topic,
     places: Vec<Place>,
+    leader_epochs: Epochs,
     /// The reader never returns to what was held back, so each later page must report it too.
     held_back: u64,
 }
+
+/// By partition, the epoch in which its place was last valid.
+type Epochs = BTreeMap<u32, u32>;
 
 /// The outcome of one fetch.
 struct Fetched {
@@ -55,7 +61,8 @@ impl NewestFirstReader {
         let place =
             |partition, offset| Place { time_max: TimestampMs(i64::MAX), end: Offset(offset), partition };
         let places = forward.positions().iter().map(|at| place(at.partition, at.offset));
-        Self::new(session, forward.topic().clone(), places.collect())
+        let leader_epochs = forward.positions().iter().map(|at| (at.partition, at.leader_epoch)).gather();
+        Self::new(session, forward.topic().clone(), places.collect(), leader_epochs)
     }
 
     /// Continues at the [`NewestFirstReader::cursor`] of an earlier reader, from any node.
@@ -65,39 +72,51 @@ impl NewestFirstReader {
         cursor: &'a str,
     ) -> BoxFuture<'a, Result<Self, BrokerError>> {
         Box::pin(async move {
-            let BackwardCursor { topic_id, partitions, ends, time_steps_ms, held_back, .. } =
-                BackwardCursor::parse(cursor)?;
+            let BackwardCursor {
+                topic_id,
+                partitions,
+                ends,
+                time_steps_ms,
+                held_back,
+                restored_at_ms,
+                epoch_steps,
+                ..
+            } = BackwardCursor::parse(cursor)?;
             check_size(partitions.len())?;
             let topic = Topic { name: name.to_owned(), id: topic_id };
             find_again(session, &topic, partitions.iter().copied().max().unwrap_or(0)).await?;
-            let mut time_ms = 0_i64;
-            let places =
-                partitions.into_iter().zip(ends).zip(time_steps_ms).map(|((partition, end), step_ms)| {
-                    time_ms = time_ms.wrapping_add(step_ms);
-                    Place { time_max: TimestampMs(time_ms), end: Offset(end), partition }
-                });
-            Ok(Self { held_back, ..Self::new(session, topic, places.collect()) })
+            let epochs = from_steps(epoch_steps).map(|epoch| u32::try_from(epoch).unwrap_or(0));
+            let leader_epochs = partitions.iter().copied().zip(epochs).gather();
+            let mut places = Vec::new();
+            for ((partition, end), time_ms) in partitions.into_iter().zip(ends).zip(from_steps(time_steps_ms)) {
+                places.push(Place { time_max: TimestampMs(time_ms), end: Offset(end), partition });
+            }
+            let reader = Self { held_back, ..Self::new(session, topic, places, leader_epochs) };
+            let reliances = reader.places.iter().map(|place| reader.reliance(place)).collect();
+            session.check_restore(&reader.topic, restored_at_ms, reliances).await?;
+            Ok(reader)
         })
     }
 
-    fn new(session: &Session, topic: Topic, mut places: Vec<Place>) -> Self {
+    fn new(session: &Session, topic: Topic, mut places: Vec<Place>, leader_epochs: Epochs) -> Self {
         // A client can name a partition twice.
         places.sort_by_key(|place| place.partition);
         places.dedup_by_key(|place| place.partition);
-        Self { session: session.clone(), topic, places, held_back: 0 }
+        Self { session: session.clone(), topic, places, leader_epochs, held_back: 0 }
     }
 
     /// Returns the next older records. The error of a partition fails the call only if there is no progress in another
-    /// one. Cancel-safe.
+    /// one, or if its log has lost records that are still to be read. Cancel-safe.
     pub fn next_page<'a>(&'a mut self, options: &'a PageOptions) -> BoxFuture<'a, Result<Page, BrokerError>> {
         Box::pin(async move {
             let mut page = Page::default();
             let mut merge = Merge::new(&self.places, options.records_max as usize);
-            self.find_bounds(&mut merge, &mut page).await;
+            let leader_epochs = self.find_bounds(&mut merge, &mut page).await?;
             self.fill(&mut merge, options, &mut page).await;
             // The client might have lost access while the page was waiting for its quota.
             self.session.rights.require(to::Consume, &self.topic.name)?;
             self.places = merge.finish(&self.topic.name, &mut page);
+            self.leader_epochs.extend(leader_epochs);
             // The order keeps the steps between the times in the cursor small.
             self.places.sort();
             self.held_back = self.held_back.max(page.held_back);
@@ -108,37 +127,50 @@ impl NewestFirstReader {
 
     /// Returns the position after the latest page.
     pub fn cursor(&self) -> String {
-        let mut previous_ms = 0;
-        let step_ms = |place: &Place| {
-            place.time_max.0.wrapping_sub(std::mem::replace(&mut previous_ms, place.time_max.0))
-        };
         let cursor = BackwardCursor {
             topic_id: self.topic.id.clone(),
             partitions: self.places.iter().map(|place| place.partition).collect(),
             ends: self.places.iter().map(|place| place.end.0).collect(),
-            time_steps_ms: self.places.iter().map(step_ms).collect(),
+            time_steps_ms: to_steps(self.places.iter().map(|place| place.time_max.0)),
             is_backward: true,
             held_back: self.held_back,
+            restored_at_ms: Some(self.session.restored_at_ms(&self.topic)),
+            epoch_steps: to_steps(self.places.iter().map(|place| i64::from(self.reliance(place).leader_epoch))),
         };
         cursor.to_text()
     }
 
-    /// Asks the leaders where the logs begin and end, because retention goes on between the pages.
-    async fn find_bounds(&self, merge: &mut Merge, page: &mut Page) {
+    fn reliance(&self, place: &Place) -> Reliance {
+        let leader_epoch = self.leader_epochs.get(&place.partition).copied().unwrap_or(0);
+        Reliance { partition: place.partition, offset: place.end.0, leader_epoch }
+    }
+
+    /// Asks the leaders where the logs begin and end, because retention goes on between the pages. Returns their epochs.
+    async fn find_bounds(&self, merge: &mut Merge, page: &mut Page) -> Result<Epochs, BrokerError> {
         let partitions: Vec<u32> = self.places.iter().map(|place| place.partition).collect();
         let all = self.session.look_up_bounds(&self.topic, &partitions, StartAt::Earliest).await;
+        let (mut logs, mut in_doubt) = (Vec::new(), Vec::new());
         for (lane, bounds) in all.into_iter().enumerate() {
             let found =
                 bounds.and_then(|bounds| match bounds.get(1).and_then(|latest| latest.result.as_ref()) {
-                    Some(Lookup::Found(latest)) => {
-                        Ok((place(None, StartAt::Earliest, &bounds)?, latest.log_ends()))
-                    }
+                    Some(Lookup::Found(latest)) => Ok((place(None, StartAt::Earliest, &bounds)?, *latest)),
                     _ => Err(missing_result()),
                 });
-            match found {
-                Ok((first, ends)) => {
+            let at = self.reliance(&self.places[lane]);
+            if at.is_in_doubt(found.as_ref().map(|(_, latest)| latest.leader_epoch)) {
+                in_doubt.push(at);
+            }
+            logs.push(found);
+        }
+        let mut unchecked = self.session.check_logs(&self.topic, in_doubt).await?;
+        let mut leader_epochs = Epochs::new();
+        for (lane, found) in logs.into_iter().enumerate() {
+            match unchecked.remove(&partitions[lane]).map_or(found, Err) {
+                Ok((first, latest)) => {
+                    let ends = latest.log_ends();
                     merge.limit(lane, first.offset..ends.readable_records_end());
                     page.held_back = page.held_back.saturating_add(ends.held_back());
+                    leader_epochs.insert(partitions[lane], epoch_or_0(latest.leader_epoch));
                 }
                 Err(error) => {
                     merge.leave_out(lane);
@@ -146,6 +178,7 @@ impl NewestFirstReader {
                 }
             }
         }
+        Ok(leader_epochs)
     }
 
     async fn fill(&self, merge: &mut Merge, options: &PageOptions, page: &mut Page) {

@@ -20,6 +20,7 @@ use highwater_proto::v1::fetch_result::Result as Fetched;
 use highwater_types::ErrorCode;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::lost_records::{Reliance, epoch_or_0};
 use super::page::{Offer, Page, PageOptions, Survey, too_large};
 use crate::calls::fetch::fetch_from;
 use crate::convert::broker_error::from_detail;
@@ -54,6 +55,8 @@ pub(crate) struct PageReader {
     pub(crate) is_encoded: bool,
     /// The size at which pages end, if it is below the client's limit. A larger record gets a page of its own.
     pub(crate) bytes_wanted: Option<usize>,
+    /// Whether a page fails if a log has lost records that a position has passed. Only for a single topic.
+    pub(super) checks_logs: bool,
     /// Number of pages in a row with nothing but errors.
     failed_pages: u32,
 }
@@ -117,6 +120,10 @@ impl Position {
     pub(crate) fn new(topic: usize, partition: u32, offset: i64) -> Self {
         Self { topic, partition, offset, ..Self::default() }
     }
+
+    pub(super) fn reliance(&self) -> Reliance {
+        Reliance { partition: self.partition, offset: self.offset, leader_epoch: self.leader_epoch }
+    }
 }
 
 impl PageReader {
@@ -128,12 +135,13 @@ impl PageReader {
             record_bytes,
             is_encoded: false,
             bytes_wanted: None,
+            checks_logs: false,
             failed_pages: 0,
         }
     }
 
     /// Waits for at most `wait` if no record matches yet and no partition has failed. Fails only without the right to
-    /// read. The positions are then of no use, and neither are they if the future is dropped.
+    /// read, and as `checks_logs` says. The positions are then of no use, and neither are they if the future is dropped.
     pub(crate) async fn next_page(
         &mut self,
         options: &PageOptions,
@@ -158,8 +166,11 @@ impl PageReader {
                 break;
             }
             let mut has_advanced = false;
-            for answer in answers {
+            for mut answer in answers {
                 meter.count(answer.memory.bytes());
+                if self.checks_logs {
+                    self.check_logs(&mut answer).await?;
+                }
                 has_advanced |= self.add(&mut draft, answer).await;
             }
             self.end_turns();
@@ -285,6 +296,27 @@ impl PageReader {
         })
     }
 
+    /// Replaces the results of the partitions that need a check, but cannot get it now.
+    async fn check_logs(&self, answer: &mut Answer) -> Result<(), BrokerError> {
+        let mut in_doubt = Vec::new();
+        for (index, result) in &answer.results {
+            let at = self.positions[*index].reliance();
+            if at.is_in_doubt(result.as_ref().map(|data| data.leader_epoch)) {
+                in_doubt.push(at);
+            }
+        }
+        if in_doubt.is_empty() {
+            return Ok(());
+        }
+        let unchecked = self.session.check_logs(&self.topics[0], in_doubt).await?;
+        for (index, result) in &mut answer.results {
+            if let Some(error) = unchecked.get(&self.positions[*index].partition) {
+                *result = Err(error.clone());
+            }
+        }
+        Ok(())
+    }
+
     fn has_news(&self, answer: &Answer) -> bool {
         answer.results.iter().any(|(index, result)| match result {
             Ok(data) => data.next_offset > self.positions[*index].offset,
@@ -398,7 +430,7 @@ impl<'a> Draft<'a> {
             None => self.add_records(topic, at, data.records).await,
         };
         at.offset = at.offset.max(left_at.unwrap_or(data.next_offset));
-        at.leader_epoch = data.leader_epoch.and_then(|epoch| epoch.try_into().ok()).unwrap_or(0);
+        at.leader_epoch = epoch_or_0(data.leader_epoch);
         at.remaining = data.high_watermark.saturating_sub(at.offset).try_into().unwrap_or(0);
         at.held_back = data.held_back;
         if at.remaining == 0 && at.state == State::MayHaveRecords {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_broker::{BrokerError, NewOffset, StartAt, TopicRef};
-use highwater_consumer_groups::{Committer, TopicPartitions};
+use highwater_broker::{BrokerError, StartAt, TopicRef};
+use highwater_consumer_groups::TopicPartitions;
 use highwater_proto::v1;
 use highwater_proto::v1::offset_result::Result as Lookup;
 use highwater_records::partition_for_key;
@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use super::cursor::Cursor;
 use super::key_reader::{AT_LOG_START, KeyFilter};
+use super::lost_records::{Reliance, epoch_or_0};
 use super::page_reader::outcome;
 use super::{Page, PageOptions, PageReader, Position, Topic};
 use crate::calls::start_offset::place;
@@ -61,11 +62,8 @@ impl TopicReader {
                 if has_all_partitions { (0..found.count).collect() } else { partitions.to_vec() };
             check_size(partitions.len())?;
             let topic = Topic { name: name.to_owned(), id: found.topic.to_string() };
-            let offsets = start_offsets(session, &topic, &partitions, start).await?;
-            let mut pages = PageReader::new(session.clone(), vec![topic], 0);
-            for (partition, offset) in partitions.into_iter().zip(offsets) {
-                pages.positions.push(Position::new(0, partition, offset.0));
-            }
+            let positions = start_positions(session, &topic, &partitions, start).await?;
+            let pages = page_reader(session, topic, positions, 0);
             Ok(Self { pages, has_all_partitions, key: None, knows_value: false })
         })
     }
@@ -108,21 +106,26 @@ impl TopicReader {
                 key,
                 only_latest,
                 knows_value,
+                restored_at_ms,
             } = Cursor::parse(cursor)?;
             check_size(partitions.len())?;
             let topic = Topic { name: name.to_owned(), id: topic_id };
-            let mut pages = PageReader::new(session.clone(), vec![topic], record_bytes);
+            let mut positions = Vec::new();
             for (index, (partition, offset)) in partitions.into_iter().zip(offsets).enumerate() {
                 let mut at = Position::new(0, partition, offset);
                 at.leader_epoch = leader_epochs.get(index).copied().unwrap_or(0);
-                pages.positions.push(at);
+                positions.push(at);
             }
+            let pages = page_reader(session, topic, positions, record_bytes);
             let key = key.map(|key| KeyFilter { key, only_latest });
             let mut reader =
                 Self { pages, has_all_partitions: has_all_partitions && key.is_none(), key, knows_value };
             reader.refresh().await?;
-            if session.cluster().is_restored() {
-                reader.lower_lost_positions().await?;
+            let restored = session.check_restore(reader.topic(), restored_at_ms, reader.reliances()).await?;
+            if let Some(count) = restored.filter(|_| reader.has_all_partitions) {
+                // The reader has got nothing from the other partitions, and they may be gone.
+                reader.pages.positions.retain(|at| at.partition < count);
+                reader.refresh().await?;
             }
             Ok(reader)
         })
@@ -142,8 +145,13 @@ impl TopicReader {
         })
     }
 
+    /// Fails if a log has lost records before the position. [`TopicReader::next_page`] checks this by itself.
+    pub async fn check_logs(&self) -> Result<(), BrokerError> {
+        self.pages.session.require_logs(self.topic(), self.reliances()).await
+    }
+
     /// Waits for at most `wait` if no record matches yet. The error of a partition fails the call only if there is no
-    /// progress in another one. Not cancel-safe.
+    /// progress in another one, or if its log has lost records before the position. Not cancel-safe.
     pub fn next_page<'a>(
         &'a mut self,
         options: &'a PageOptions,
@@ -202,6 +210,7 @@ impl TopicReader {
             key: self.key.as_ref().map(|filter| filter.key.clone()),
             only_latest: self.key.as_ref().is_some_and(|filter| filter.only_latest),
             knows_value: self.knows_value,
+            restored_at_ms: Some(self.pages.session.restored_at_ms(self.topic())),
         };
         cursor.to_text()
     }
@@ -219,24 +228,15 @@ impl TopicReader {
         &self.pages.positions
     }
 
-    /// A cursor from before a restore can stand among the lost records. It would skip those that got their offsets.
-    async fn lower_lost_positions(&mut self) -> Result<(), BrokerError> {
-        let (topic, mut offsets) = (&self.pages.topics[0], Vec::new());
-        for at in &self.pages.positions {
-            offsets.push(NewOffset {
-                partition: convert::partition_ref(topic.name.clone(), &topic.id, at.partition)?,
-                offset: Offset(at.offset),
-                leader_epoch: convert::read_epoch(at.leader_epoch.into()).ok(),
-                metadata: String::new(),
-                may_rewind: true,
-            });
-        }
-        self.pages.session.lower_lost_positions(&Committer::Outsider, &mut offsets).await?;
-        for (at, lowered) in self.pages.positions.iter_mut().zip(offsets) {
-            at.offset = lowered.offset.0;
-        }
-        Ok(())
+    fn reliances(&self) -> Vec<Reliance> {
+        self.positions().iter().map(Position::reliance).collect()
     }
+}
+
+fn page_reader(session: &Session, topic: Topic, positions: Vec<Position>, record_bytes: u32) -> PageReader {
+    let mut pages = PageReader::new(session.clone(), vec![topic], record_bytes);
+    (pages.positions, pages.checks_logs) = (positions, true);
+    pages
 }
 
 /// Finds the topic of a cursor, if it is still the same and the client may read it.
@@ -250,7 +250,7 @@ pub(super) async fn find_again(
     let found = session.topic_to_read(name, id, last_partition).await?;
     if id != Some(found.topic) {
         let message = format!(
-            "the cursor is for another topic, or {name} was deleted and created again: read without a cursor"
+            "the cursor is for another topic, or {name} was deleted and created again or restored: read without a cursor"
         );
         return Err(BrokerError::new(ErrorCode::UnknownTopicId, message));
     }
@@ -266,29 +266,34 @@ pub(super) fn check_size(partitions: usize) -> Result<(), BrokerError> {
     }
 }
 
-async fn start_offsets(
+async fn start_positions(
     session: &Session,
     topic: &Topic,
     partitions: &[u32],
     start: Start,
-) -> Result<Vec<Offset>, BrokerError> {
+) -> Result<Vec<Position>, BrokerError> {
     let (position, before_end) = match start {
-        Start::Exactly(offset) => return Ok(vec![offset; partitions.len()]),
+        Start::Exactly(offset) => {
+            return Ok(partitions.iter().map(|partition| Position::new(0, *partition, offset.0)).collect());
+        }
         Start::Near(position) => (position, None),
         Start::BeforeEnd(0) => (StartAt::Latest, None),
         Start::BeforeEnd(count) => (StartAt::Earliest, Some(count)),
     };
-    let (all, mut offsets) = (session.look_up_bounds(topic, partitions, position).await, Vec::new());
+    let (all, mut positions) = (session.look_up_bounds(topic, partitions, position).await, Vec::new());
     for (index, bounds) in all.into_iter().enumerate() {
         let (bounds, partition) = (bounds?, partitions[index]);
         let mut offset = place(None, position, &bounds)?.offset;
-        if let (Some(count), Some(Lookup::Found(latest))) = (before_end, &bounds[1].result) {
+        let Some(Lookup::Found(latest)) = &bounds[1].result else { return Err(missing_result()) };
+        if let Some(count) = before_end {
             let fetch = move |from, bytes| fetch_offsets(session, topic, partition, from, bytes);
             offset = start_of_last_records(count, offset, latest.log_ends(), fetch).await?;
         }
-        offsets.push(offset);
+        let mut at = Position::new(0, partition, offset.0);
+        at.leader_epoch = epoch_or_0(latest.leader_epoch);
+        positions.push(at);
     }
-    Ok(offsets)
+    Ok(positions)
 }
 
 async fn fetch_offsets(

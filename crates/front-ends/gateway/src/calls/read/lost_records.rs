@@ -1,0 +1,155 @@
+//! Notices that a log has lost records that a cursor has passed, as in a restore or a power cut.
+//!
+//! ```text
+//! offsets         0  1  2  3  4  5
+//! the lost log    a  b  c  d  e       the cursor stands at 5, in leader epoch 7
+//! the log now     a  b  c  x  y  z    epoch 7 ends at 3, so the cursor fails
+//! ```
+//!
+//! A log goes on in a new epoch after each loss, so a leader is asked only if its epoch is not the cursor's. The cursor is
+//! never moved instead, because its client may have built a state from the lost records.
+//!
+//! Invariant: a position gets another epoch only after this check.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::BoxFuture;
+use highwater_broker::BrokerError;
+use highwater_proto::v1;
+use highwater_proto::v1::offset_query::Query;
+use highwater_proto::v1::offset_result::Result as Lookup;
+use highwater_types::{ErrorCode, PartitionIndex};
+
+use super::Topic;
+use crate::Session;
+use crate::forward::missing_result;
+
+const ADVICE: &str = "discard what you have made of them, and read again without the cursor";
+
+/// A reader relies on the records below an offset, as they were in an epoch.
+#[derive(Clone, Copy)]
+pub(super) struct Reliance {
+    pub(super) partition: u32,
+    pub(super) offset: i64,
+    /// 0 if it is unknown. A loss then shows only while the log ends before the offset.
+    pub(super) leader_epoch: u32,
+}
+
+/// Why partitions could not be checked.
+pub(super) type Unchecked = BTreeMap<u32, BrokerError>;
+
+impl Reliance {
+    /// Returns whether a leader's answer calls for a check, given its epoch or its error.
+    pub(super) fn is_in_doubt(self, answer: Result<Option<u64>, &BrokerError>) -> bool {
+        self.can_be_checked()
+            && match answer {
+                Ok(epoch) => epoch.is_some_and(|epoch| epoch != u64::from(self.leader_epoch)),
+                Err(error) => error.code == ErrorCode::OffsetOutOfRange,
+            }
+    }
+
+    fn can_be_checked(self) -> bool {
+        self.leader_epoch > 0 && self.offset > 0
+    }
+
+    fn lost_from(self, topic: &Topic, end: i64) -> BrokerError {
+        let Self { partition, offset, .. } = self;
+        let message = format!(
+            "the cursor stands at offset {offset} in partition {partition}, but the log has lost its records from \
+             offset {end} on, as in a restore or a power cut, and new ones get their offsets: {ADVICE}"
+        );
+        out_of_range(topic, message).with_partition(PartitionIndex(partition))
+    }
+}
+
+impl Session {
+    /// Fails if a log has lost records that the reader relies on.
+    pub(super) fn check_logs<'a>(
+        &'a self,
+        topic: &'a Topic,
+        mut reliances: Vec<Reliance>,
+    ) -> BoxFuture<'a, Result<Unchecked, BrokerError>> {
+        reliances.retain(|at| at.can_be_checked());
+        let query = |at: &Reliance| {
+            let query = Some(Query::EndOfEpoch(at.leader_epoch.into()));
+            vec![v1::OffsetQuery { partition: at.partition, query }]
+        };
+        let queries: Vec<_> = reliances.iter().map(query).collect();
+        Box::pin(async move {
+            let (answers, mut unchecked) = (self.look_up(topic, &queries).await, Unchecked::new());
+            for (at, answer) in reliances.into_iter().zip(answers) {
+                let end = answer.and_then(|results| match results.first().and_then(|it| it.result.as_ref()) {
+                    Some(Lookup::Found(found)) => Ok(found.offset),
+                    _ => Err(missing_result()),
+                });
+                match end {
+                    Ok(Some(end)) if end >= at.offset => {}
+                    Ok(Some(end)) => return Err(at.lost_from(topic, end)),
+                    // The leader has not even reached the cursor's epoch.
+                    Ok(None) => return Err(of_other_history(topic)),
+                    Err(error) => _ = unchecked.insert(at.partition, error),
+                }
+            }
+            Ok(unchecked)
+        })
+    }
+
+    /// Like [`Session::check_logs`], but also fails if a log cannot be checked.
+    pub(super) async fn require_logs(
+        &self,
+        topic: &Topic,
+        reliances: Vec<Reliance>,
+    ) -> Result<(), BrokerError> {
+        self.check_logs(topic, reliances).await?.into_values().next().map_or(Ok(()), Err)
+    }
+
+    /// Returns when the topic was restored with its cluster, or 0.
+    pub(super) fn restored_at_ms(&self, topic: &Topic) -> i64 {
+        let source = self.broker.cluster().restored_from(&topic.name);
+        source.and_then(|source| source.with_cluster).map_or(0, |time| time.0.0)
+    }
+
+    /// Checks a cursor from before the topic's restore at once, also in partitions whose turn comes later. `restored_at_ms`
+    /// is that of the cursor. If the cursor is sure to be that old, returns how many partitions were restored.
+    pub(super) async fn check_restore(
+        &self,
+        topic: &Topic,
+        restored_at_ms: Option<i64>,
+        reliances: Vec<Reliance>,
+    ) -> Result<Option<u32>, BrokerError> {
+        let Some(source) = self.broker.cluster().restored_from(&topic.name) else { return Ok(None) };
+        if restored_at_ms == Some(self.restored_at_ms(topic)) {
+            return Ok(None);
+        }
+        if let Some(restored_at_ms) = restored_at_ms {
+            // The point cannot be of the cursor's cluster. The epochs would not show that, as the point has only older ones.
+            if restored_at_ms > source.point.at.0 {
+                return Err(of_other_history(topic));
+            }
+            // Nor would they here, because a partition that is added again counts its epochs from 1.
+            if let Some(at) = reliances.iter().find(|at| at.partition >= source.partitions && at.offset > 0) {
+                return Err(at.lost_from(topic, 0));
+            }
+        }
+        // A partition that has no leader now is checked when it is read.
+        self.check_logs(topic, reliances).await?;
+        Ok(restored_at_ms.and(Some(source.partitions)))
+    }
+}
+
+/// Converts a leader's epoch to that of a position.
+pub(super) fn epoch_or_0(epoch: Option<u64>) -> u32 {
+    epoch.and_then(|epoch| epoch.try_into().ok()).unwrap_or(0)
+}
+
+fn of_other_history(topic: &Topic) -> BrokerError {
+    let message = format!(
+        "the cursor is from a history of the topic that this cluster does not continue, as after a second restore or a \
+         recovery, so records that it has passed may be lost: {ADVICE}"
+    );
+    out_of_range(topic, message)
+}
+
+fn out_of_range(topic: &Topic, message: String) -> BrokerError {
+    BrokerError::new(ErrorCode::OffsetOutOfRange, message).with_topic(&topic.name)
+}
