@@ -1,20 +1,23 @@
-//! Tests the cursors of readers that run on while a log loses its end, and other records get the same offsets.
+//! Tests readers that run on while a log loses its end, and other records get the same offsets.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 
+use futures_util::{StreamExt as _, stream};
 use highwater_client::{Admin, Client};
 use highwater_harness::eventually_some;
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
+use highwater_proto::v1::subscribe_response::Message;
 use highwater_server::NodeConfig;
 use highwater_storage::disk::SimDisk;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::support::simulated::{Simulated, live, seeded};
-use crate::support::{AnyNode, TestNode, bounds, code, until_led};
+use crate::support::simulated_cluster::SimulatedCluster;
+use crate::support::{AnyNode, TestNode, bounds, code, describe, until_led};
 
 const TOPIC: &str = "accounts";
 /// The records below this offset survive.
@@ -100,8 +103,13 @@ impl Reader {
 async fn create(node: &impl AnyNode, name: &str, durability: &str) {
     let configs = [("keyed", "true"), ("durability", durability)];
     let configs = configs.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    let request =
-        v1::CreateTopicRequest { name: name.to_owned(), partitions: 1, configs, ..Default::default() };
+    let request = v1::CreateTopicRequest {
+        name: name.to_owned(),
+        partitions: 1,
+        replication_factor: 1,
+        configs,
+        ..Default::default()
+    };
     AdminServiceClient::new(node.grpc().await).create_topic(request).await.unwrap();
 }
 
@@ -219,5 +227,38 @@ fn after_a_power_cut_a_cursor_among_the_lost_records_fails_and_an_earlier_one_go
         let (_, end) = bounds(&mut node.log(), TOPIC, 0).await.unwrap();
         assert!((KEPT..END - 1).contains(&end), "the log ends at {end}");
         check_all(&node, &readers, end).await;
+    });
+}
+
+#[test]
+fn a_subscription_that_follows_its_leader_through_a_power_cut_skips_no_new_record() {
+    live(async {
+        let (cluster, mut nodes) = SimulatedCluster::start().await;
+        create(&nodes[0], TOPIC, "memory").await;
+        let led_by = describe(&nodes[0], TOPIC).await.partitions[0].replica_node_ids[0];
+        let leader = nodes.remove(led_by as usize - 1);
+        describe(&nodes[0], TOPIC).await;
+        write(&leader, 0..END).await;
+
+        let start = v1::SubscribeStart { topic: TOPIC.to_owned(), credit_bytes: 1 << 24, ..Default::default() };
+        let request = v1::SubscribeRequest { message: Some(v1::subscribe_request::Message::Start(start)) };
+        let requests = stream::iter([request]).chain(stream::pending());
+        let mut pushes = nodes[0].log().subscribe(requests).await.unwrap().into_inner();
+        let mut next = async || match pushes.message().await.unwrap().unwrap().message.unwrap() {
+            Message::Push(push) => Ok(push.data.unwrap().next_offset),
+            Message::Error(error) => Err(error.code),
+        };
+        while next().await.unwrap() < END {}
+
+        let leader = cluster.cut_power(leader).await;
+        let (_, end) = bounds(&mut leader.log(), TOPIC, 0).await.unwrap();
+        assert!(end < END, "the log has lost nothing");
+        write(&leader, end..END + 1).await;
+        let mut outcome = Ok(END);
+        // A heartbeat repeats the position.
+        while outcome == Ok(END) {
+            outcome = next().await;
+        }
+        assert_eq!(outcome, Err("OFFSET_OUT_OF_RANGE".to_owned()));
     });
 }

@@ -49,6 +49,15 @@ impl SimulatedCluster {
         Box::pin(Simulated::start_on(network, disk, Arc::clone(&self.random), clock, change)).await
     }
 
+    /// Cuts the power of a node, and starts it again.
+    pub(crate) async fn cut_power(&self, node: Simulated) -> Simulated {
+        let id = u8::try_from(node.node.id().0).expect("one of three");
+        self.disks[usize::from(id - 1)].crash();
+        // The last checkpoint fails.
+        let _ = node.node.shutdown().await;
+        self.start_node(id).await
+    }
+
     /// Keeps two nodes from reaching each other, until [`Self::heal`].
     pub(crate) fn cut(&self, ids: [u8; 2]) {
         self.network.cut(ids.map(machine));

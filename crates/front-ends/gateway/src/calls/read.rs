@@ -20,6 +20,7 @@ use prost::Message as _;
 use tokio::time::{Instant, sleep};
 
 pub use self::key_reader::KeyFilter;
+pub(super) use self::lost_records::{Reliance, epoch_or_0};
 pub use self::newest_first::NewestFirstReader;
 pub use self::page::{Judge, Page, PageOptions, Survey};
 pub(super) use self::page_reader::{PageReader, Position, Topic};

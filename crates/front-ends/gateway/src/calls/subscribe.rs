@@ -20,7 +20,9 @@ use self::sources::{Next, Sources};
 use self::upstreams::partition_error;
 use super::authorize::Authorize as _;
 use super::push_limit::{Oversized, POSTPONED_FOR, PushLimit};
+use super::read::Topic;
 use super::stream_warnings::{WarningLog, no_credit};
+use crate::convert::broker_error::detail;
 use crate::convert::record_format::RecordFormat;
 use crate::forward::Origin;
 use crate::quotas::meter::Meter;
@@ -45,6 +47,8 @@ pub struct TopicSubscription {
     positions: Positions,
     /// Outlives a cancelled call of [`TopicSubscription::next`], which every grant of credit causes.
     converting: Option<(PartitionIndex, BoxFuture<'static, Rendered>)>,
+    /// A push from a new leader epoch, until it is sure that the log still has what the client has got before.
+    checking: Option<(v1::SubscribePush, BoxFuture<'static, Result<(), BrokerError>>)>,
     /// Messages for the client, or the error that ends the stream. Nothing is read while one waits.
     ready: VecDeque<Result<v1::SubscribeResponse, BrokerError>>,
     /// Goes out with the first push.
@@ -86,6 +90,7 @@ impl Session {
                 format,
                 sources,
                 converting: None,
+                checking: None,
                 ready: VecDeque::new(),
                 log: WarningLog::default(),
             })
@@ -130,9 +135,14 @@ impl TopicSubscription {
     ) -> BoxFuture<'_, Result<Option<(v1::SubscribeResponse, usize)>, BrokerError>> {
         Box::pin(async move {
             while self.ready.is_empty() && !self.positions.is_done(has_credit) {
+                if let Some((_, check)) = &mut self.checking {
+                    let checked = check.await;
+                    self.on_checked(checked);
+                    continue;
+                }
                 let received = self.receive(has_credit).await;
                 match received.message {
-                    Some(Message::Push(push)) => self.on_push(push),
+                    Some(Message::Push(push)) => self.check_or_accept(push),
                     Some(Message::Error(error)) => self.on_error(error),
                     None => {}
                 }
@@ -194,6 +204,26 @@ impl TopicSubscription {
                 Next::Remote(response) => return response,
             }
         }
+    }
+
+    /// A client that does not let the node follow leaders sees each change, and checks the log by itself.
+    fn check_or_accept(&mut self, push: v1::SubscribePush) {
+        let epoch = push.data.as_ref().and_then(|data| data.leader_epoch);
+        let at = self.positions.reliance(push.partition);
+        let Some(at) = at.filter(|at| self.start.follows_leaders() && at.is_in_doubt(Ok(epoch))) else {
+            return self.on_push(push);
+        };
+        let session = self.session.clone();
+        let topic = Topic { name: self.start.topic.clone(), id: self.start.topic_id.clone() };
+        self.checking = Some((push, async move { session.require_logs(&topic, vec![at]).await }.boxed()));
+    }
+
+    fn on_checked(&mut self, checked: Result<(), BrokerError>) {
+        let (push, _) = self.checking.take().expect("the check is of a push");
+        let Err(error) = checked else { return self.on_push(push) };
+        // The source is past the push that is dropped here.
+        self.positions.suspend(push.partition, Duration::ZERO);
+        self.on_error(detail(error.with_partition(PartitionIndex(push.partition))));
     }
 
     fn on_push(&mut self, mut push: v1::SubscribePush) {

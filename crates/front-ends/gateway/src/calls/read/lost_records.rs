@@ -1,4 +1,4 @@
-//! Notices that a log has lost records that a cursor has passed, as in a restore or a power cut.
+//! Notices that a log has lost records that a cursor or a subscription has passed, as in a restore or a power cut.
 //!
 //! ```text
 //! offsets         0  1  2  3  4  5
@@ -24,15 +24,16 @@ use super::Topic;
 use crate::Session;
 use crate::forward::missing_result;
 
-const ADVICE: &str = "discard what you have made of them, and read again without the cursor";
+const ADVICE: &str =
+    "discard what you have made of them, and read again without the cursor or offset that you have";
 
 /// A reader relies on the records below an offset, as they were in an epoch.
 #[derive(Clone, Copy)]
-pub(super) struct Reliance {
-    pub(super) partition: u32,
-    pub(super) offset: i64,
+pub(crate) struct Reliance {
+    pub(crate) partition: u32,
+    pub(crate) offset: i64,
     /// 0 if it is unknown. A loss then shows only while the log ends before the offset.
-    pub(super) leader_epoch: u32,
+    pub(crate) leader_epoch: u32,
 }
 
 /// Why partitions could not be checked.
@@ -40,7 +41,7 @@ pub(super) type Unchecked = BTreeMap<u32, BrokerError>;
 
 impl Reliance {
     /// Returns whether a leader's answer calls for a check, given its epoch or its error.
-    pub(super) fn is_in_doubt(self, answer: Result<Option<u64>, &BrokerError>) -> bool {
+    pub(crate) fn is_in_doubt(self, answer: Result<Option<u64>, &BrokerError>) -> bool {
         self.can_be_checked()
             && match answer {
                 Ok(epoch) => epoch.is_some_and(|epoch| epoch != u64::from(self.leader_epoch)),
@@ -55,7 +56,7 @@ impl Reliance {
     fn lost_from(self, topic: &Topic, end: i64) -> BrokerError {
         let Self { partition, offset, .. } = self;
         let message = format!(
-            "the cursor stands at offset {offset} in partition {partition}, but the log has lost its records from \
+            "the reader stands at offset {offset} in partition {partition}, but the log has lost its records from \
              offset {end} on, as in a restore or a power cut, and new ones get their offsets: {ADVICE}"
         );
         out_of_range(topic, message).with_partition(PartitionIndex(partition))
@@ -95,7 +96,7 @@ impl Session {
     }
 
     /// Like [`Session::check_logs`], but also fails if a log cannot be checked.
-    pub(super) async fn require_logs(
+    pub(crate) async fn require_logs(
         &self,
         topic: &Topic,
         reliances: Vec<Reliance>,
@@ -138,13 +139,13 @@ impl Session {
 }
 
 /// Converts a leader's epoch to that of a position.
-pub(super) fn epoch_or_0(epoch: Option<u64>) -> u32 {
+pub(crate) fn epoch_or_0(epoch: Option<u64>) -> u32 {
     epoch.and_then(|epoch| epoch.try_into().ok()).unwrap_or(0)
 }
 
 fn of_other_history(topic: &Topic) -> BrokerError {
     let message = format!(
-        "the cursor is from a history of the topic that this cluster does not continue, as after a second restore or a \
+        "the position is from a history of the topic that this cluster does not continue, as after a second restore or a \
          recovery, so records that it has passed may be lost: {ADVICE}"
     );
     out_of_range(topic, message)

@@ -12,6 +12,8 @@ use highwater_proto::v1;
 use highwater_types::{Gather as _, Offset};
 use tokio::time::{Instant, sleep_until};
 
+use crate::calls::read::{Reliance, epoch_or_0};
+
 /// A paused leader cannot report its successor, so the subscription has to look for it.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Retries become this rare, because each one also reopens the leader's other partitions.
@@ -66,6 +68,12 @@ impl Positions {
     /// Returns `None` until the start offset has been reported.
     pub(super) fn next_offset(&self, partition: u32) -> Option<Offset> {
         Some(Offset(self.partitions.get(&partition)?.reported.as_ref()?.next_offset))
+    }
+
+    /// Returns `None` until the start offset has been reported.
+    pub(super) fn reliance(&self, partition: u32) -> Option<Reliance> {
+        let data = self.partitions.get(&partition)?.reported.as_ref()?;
+        Some(Reliance { partition, offset: data.next_offset, leader_epoch: epoch_or_0(data.leader_epoch) })
     }
 
     /// Returns a partition and its last push without the records. Repeating that changes nothing for the client.
