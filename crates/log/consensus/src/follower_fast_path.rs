@@ -97,6 +97,7 @@ impl RaftGroup {
         mut append: AppendEntries,
     ) -> Result<AppendReply, RefusedRequest> {
         let core = self.core()?;
+        self.check_sole_leader(append.vote)?;
         let may_open = self.id() != RaftGroupId::Metadata && Arc::strong_count(&path.callers) == 1;
         match path.open.filter(|series| series.is_continued_by(&append)) {
             Some(series) => append = series.before(append),
@@ -125,6 +126,20 @@ impl RaftGroup {
             });
         }
         Ok(reply)
+    }
+
+    /// Refuses another leader of a term that this replica has led (R23). A restarted core has forgotten its victory, so
+    /// it would accept that leader and try to replace a committed vote.
+    fn check_sole_leader(&self, leader: Vote) -> Result<(), RefusedRequest> {
+        let led = Vote { node: self.shared.node, committed: true, ..leader };
+        if self.log().vote() != Some(led) || self.shared.status.borrow().is_leader {
+            return Ok(());
+        }
+        let reason = format!(
+            "this replica has led term {} itself, so a node must have voted with an old copy of its disk",
+            leader.term
+        );
+        Err(RefusedRequest::Malformed { reason })
     }
 
     /// Returns the core for a call that can change its vote or its log. Waits for an append in progress. Cancel-safe.

@@ -94,6 +94,26 @@ async fn a_follower_keeps_committed_entries_that_a_later_leader_lacks() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_restarted_leader_refuses_a_second_leader_of_its_term_and_keeps_running() {
+    let (cluster, leader, rival) = led(84).await;
+    cluster.isolate(leader);
+    cluster.kill(leader);
+    cluster.start(leader).await;
+    let (host, log) = (cluster.host(leader), cluster.group(leader).log().clone());
+    let own = log.vote().unwrap();
+    // A voter on an old copy of its disk has voted again in this term.
+    let mut vote = own;
+    vote.node = rival;
+    let append = AppendEntries { vote, previous: None, entries: Vec::new(), committed: None };
+    let from = NodeProcess { node: rival, epoch: ProcessEpoch(1) };
+    let here = cluster.member(leader).incarnation;
+    let taken = host.receive(from, here, group_id(), PeerRequest::AppendEntries(append)).await;
+    let Err(RefusedRequest::Malformed { reason }) = taken else { panic!("{taken:?}") };
+    assert!(reason.contains("old copy"), "{reason}");
+    assert_eq!((log.vote(), host.failed().now_or_never()), (Some(own), None));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_follower_with_a_full_disk_refuses_entries_and_catches_up_when_there_is_space() {
     // More batches than fit into a segment's preallocated space.
     const VALUES: u64 = 900;
