@@ -13,6 +13,9 @@
 //! 1. The path opens only when the core has just accepted an append, which also ends any campaign of its own.
 //! 2. A partition's core has no timer, so it then follows that leader until somebody calls it.
 //! 3. Each such call goes through [`RaftGroup::append`] or an [`InformedCore`].
+//!
+//! Invariant: while the path is open, no [`InformedCore`] exists, and the log has the vote and the last entry of the
+//! series.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -65,12 +68,22 @@ pub(crate) struct InformedCore<'a> {
 impl RaftGroup {
     /// Stores a leader's entries, which the caller has validated. Not cancel-safe.
     pub(crate) async fn append(&self, append: AppendEntries) -> Result<AppendReply, RefusedRequest> {
+        debug_assert!(self.shared.inbound.try_lock().is_err(), "group {} appends out of turn", self.id());
         let mut path = self.shared.fast_path.lock().await;
         let is_running = !self.shared.apply_retry.is_stopped();
+        let callers = Arc::strong_count(&path.callers) - 1;
         let series = path.open.as_mut().filter(|series| is_running && series.admits(&append));
         let (Some(series), Some(last)) = (series, append.entries.last()) else {
             return Box::pin(self.append_in_core(&mut path, append)).await;
         };
+        assert_eq!(callers, 0, "group {} bypasses a core that may be voting", self.id());
+        let end = RaftIndex(series.last.index.0 + append.entries.len() as u64);
+        assert_eq!(
+            last.id,
+            LogId { term: series.vote.term, index: end },
+            "group {} leaves its series",
+            self.id()
+        );
         let continued = Series { last: last.id, heard_at: Instant::now(), ..*series };
         let entries = append
             .entries
@@ -87,6 +100,12 @@ impl RaftGroup {
             let _ = self.core()?.shutdown().await;
             return Err(ConsensusError::Stopped.into());
         }
+        debug_assert_eq!(
+            (self.log().vote(), self.log().bounds().1),
+            (Some(continued.vote), Some(continued.last)),
+            "the log of group {} has changed behind the fast path",
+            self.id()
+        );
         *series = continued;
         Ok(AppendReply::Stored)
     }
@@ -112,11 +131,13 @@ impl RaftGroup {
         }
         // A commit index can overtake its entries. The leader does not send it again, so the core must see those entries.
         path.committed = path.committed.max(committed);
-        if may_open
-            && matches!(reply, AppendReply::Stored)
-            && path.committed <= last
-            && last == self.log().bounds().1
-        {
+        let (is_stored, end) = (matches!(reply, AppendReply::Stored), self.log().bounds().1);
+        assert!(
+            !is_stored || last.map(|id| id.index) <= end.map(|id| id.index),
+            "group {} acknowledges {last:?}, but its log ends at {end:?}",
+            self.id()
+        );
+        if may_open && is_stored && path.committed <= last && last == end {
             path.open = last.filter(|last| last.term == vote.term).map(|last| Series {
                 vote,
                 committed,
@@ -202,6 +223,11 @@ impl Series {
 
     /// Puts the ids that the core has missed in front of a request that continues the series.
     fn before(self, mut append: AppendEntries) -> AppendEntries {
+        let Self { committed, known_to_core: known, last, .. } = self;
+        assert!(
+            committed <= Some(known) && known <= last && known.term == last.term,
+            "committed {committed:?} ≤ known {known} ≤ last {last} of one term is broken"
+        );
         let blank =
             |index| Entry { id: LogId { index: RaftIndex(index), ..self.last }, payload: Payload::Blank };
         append.entries.splice(..0, (self.known_to_core.index.next().0..=self.last.index.0).map(blank));
