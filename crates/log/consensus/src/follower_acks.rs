@@ -10,6 +10,8 @@
 //!
 //! During a leadership transfer, [`FollowerAcks::supports`] counts no acknowledgement for the old leader, whenever it
 //! was sent. Followers may already vote for the successor while their earlier acknowledgements are still in flight.
+//!
+//! Invariant: only an elected leader has acknowledgements or a transfer, and each request in flight is counted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -59,6 +61,7 @@ struct Known {
 impl FollowerAcks {
     /// Stores an acknowledgement from a member.
     pub(crate) fn record(&self, member: NodeId, ack: Ack) {
+        assert!(ack.vote.committed, "node {member} acknowledges {:?}, which is no leader", ack.vote);
         let mut known = self.known.lock();
         known.failing.remove(&member);
         let is_gain = match known.members.get_mut(&member) {
@@ -92,6 +95,7 @@ impl FollowerAcks {
     /// longer count as support for this leader, because members may now vote for the successor regardless of
     /// their nodes' promises.
     pub(crate) fn begin_transfer(&self, vote: Vote) {
+        assert!(vote.committed, "{vote:?} has no leadership to transfer");
         self.known.lock().transferring = Some(vote);
     }
 
@@ -191,7 +195,14 @@ impl Drop for CommitInFlight<'_> {
         let in_flight = &mut self.acks.known.lock().commits_in_flight;
         match in_flight.get_mut(&self.member) {
             Some((_, requests @ 2..)) => *requests -= 1,
-            _ => _ = in_flight.remove(&self.member),
+            _ => {
+                let removed = in_flight.remove(&self.member);
+                assert!(
+                    matches!(removed, Some((_, 1))),
+                    "the last request to node {} finds {removed:?}",
+                    self.member
+                );
+            }
         }
     }
 }

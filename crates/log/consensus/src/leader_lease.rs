@@ -4,6 +4,8 @@
 //! A partition's leader may serve while a majority of the voters supports it (R14). A voter supports the leader
 //! if it has acknowledged the leader and its node supports the leader's node (see `liveness.rs`). The leader of
 //! the metadata group may serve for two seconds after a majority has acknowledged it.
+//!
+//! Invariant: the log's vote is at least of the term of the status, and of the last leader that was heard.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -33,13 +35,20 @@ pub(crate) fn lease(group: RaftGroupId) -> Duration {
 
 impl RaftGroup {
     /// Returns whether a majority supports this replica as leader. If so, no other leader can have been
-    /// elected. Does not check whether this replica leads.
+    /// elected. `status` must be that of a leader.
     pub(crate) fn has_support(&self, status: &RaftGroupStatus) -> bool {
         let shared = &*self.shared;
+        // Without voters, every condition would have a majority.
+        assert!(
+            status.is_leader && !status.voters.is_empty(),
+            "group {} seeks support as {status:?}",
+            self.id()
+        );
         if status.has_majority(|voter| voter == shared.node) || mutant!(StaleLeader) {
             return true;
         }
         let Some(vote) = shared.log.vote() else { return false };
+        assert!(status.term <= vote.term, "group {} leads term {} with {vote:?}", self.id(), status.term);
         if self.id() == RaftGroupId::Metadata {
             return !shared.acks.is_transferring(vote) && self.has_lease(lease(self.id()));
         }
@@ -69,6 +78,7 @@ impl RaftGroup {
     /// `None` once the leader has been silent for longer than its lease, or if this node leads without majority
     /// support.
     pub fn live_leader(&self) -> Option<NodeId> {
+        assert_eq!(self.id(), RaftGroupId::Metadata, "the leader of a parked partition is silent, but alive");
         let status = self.status();
         let leader = status.leader?;
         let is_heard = || {
@@ -82,8 +92,11 @@ impl RaftGroup {
     /// Returns whether this follower has acknowledged its leader within the lease. The core's own check may be off for
     /// this term (`follower_fast_path.rs`). The result stays false for as long as the caller holds `inbound`.
     pub(crate) fn has_granted_lease(&self) -> bool {
+        assert_ne!(self.id(), RaftGroupId::Metadata, "its lease is longer than {LEASE:?}");
         let heard = self.shared.heard_leader.lock().filter(|heard| heard.at.elapsed() < LEASE);
-        heard.zip(self.log().vote()).is_some_and(|(heard, vote)| heard.term == vote.term)
+        let Some((heard, vote)) = heard.zip(self.log().vote()) else { return false };
+        assert!(heard.term <= vote.term, "group {} follows term {} with {vote:?}", self.id(), heard.term);
+        heard.term == vote.term
     }
 
     /// Returns whether the leader is alive and has neither restarted nor resigned since it last contacted this replica.

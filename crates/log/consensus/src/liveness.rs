@@ -27,6 +27,8 @@
 //! - Epochs come from the wall clock, and the data directory ensures that they increase. After a disk is wiped,
 //!   the next epoch may be lower than the previous one. A ping with a lower epoch is therefore rejected only
 //!   while the promise to the process with the higher epoch is in effect.
+//!
+//! Invariant: the end of a given promise never goes back, and a received promise counts from a time that has passed.
 
 mod pinger;
 
@@ -43,6 +45,7 @@ pub(crate) use pinger::ping_nodes;
 
 use crate::Vitals;
 use crate::fitness::{Fitness, FitnessJudge};
+use crate::leader_lease::LEASE;
 
 /// How long a promise of support lasts.
 pub(crate) const SUPPORT: Duration = Duration::from_millis(600);
@@ -50,6 +53,12 @@ pub(crate) const SUPPORT: Duration = Duration::from_millis(600);
 const PING_INTERVAL: Duration = Duration::from_millis(75);
 /// Maximum drift between two nodes' monotonic clocks over the lifetime of a promise (2% of that lifetime).
 const DRIFT: Duration = Duration::from_millis(12);
+
+const _: () = assert!(SUPPORT.as_millis() <= 50 * DRIFT.as_millis(), "clocks may drift apart by 2%");
+const _: () = assert!(
+    LEASE.as_millis() + PING_INTERVAL.as_millis() + DRIFT.as_millis() < SUPPORT.as_millis(),
+    "until the next ping, a promise outlasts a new lease, so that a parked leader needs no heartbeat"
+);
 
 /// A request for a promise of support.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -173,17 +182,21 @@ impl Liveness {
             Some(given) => (given.run + 1, now),
             None => (0, now),
         };
-        *given = Some(Given { epoch: ping.epoch, until: now + SUPPORT, run, since });
+        let until = now + SUPPORT;
+        if let Some(old) = given.replace(Given { epoch: ping.epoch, until, run, since }) {
+            assert!(old.until <= until, "the promise to node {from} is cut by {:?}", old.until - until);
+        }
         Some(Pong { run: Some(run), ..pong })
     }
 
     /// Processes the response to a ping. Returns `true` if the response contains a new promise, or renews a
-    /// promise that this node already considered expired.
+    /// promise that this node already considered expired. The caller has checked the echoed time.
     pub(crate) fn receive_pong(&self, by: NodeId, pong: Pong) -> bool {
         self.judge.write().note_answer(by);
         let sent_at = self.started_at + Duration::from_micros(pong.sent_at_us);
         let until = sent_at + SUPPORT - DRIFT;
         let now = Instant::now();
+        assert!(until + DRIFT <= now + SUPPORT, "the promise of node {by} would count for {:?}", until - now);
         let mut peers = self.peers.write();
         let peer = peers.entry(by).or_default();
         peer.heard_at = Some(now);

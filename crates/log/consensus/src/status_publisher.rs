@@ -2,6 +2,8 @@
 //!
 //! [`RaftGroup::status`](crate::raft_group::RaftGroup::status) also checks that a majority still supports the
 //! leader.
+//!
+//! Invariant: the published term never goes back.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -46,6 +48,12 @@ impl StatusPublisher {
             let next = status_of(&server.borrow_and_update(), *applied_term.borrow_and_update());
             elections.observe(&next, &mut led);
             let is_new = status.send_if_modified(|current| {
+                assert!(
+                    current.term <= next.term,
+                    "group {id} goes from term {} to {}",
+                    current.term,
+                    next.term
+                );
                 let changed = *current != next;
                 *current = next;
                 changed

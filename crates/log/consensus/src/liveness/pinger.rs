@@ -49,7 +49,12 @@ async fn ping(host: Arc<RaftHost>, peer: NodeId, is_padded: bool) {
     let (mut ping, asked_at) = (host.liveness().ping(peer), Instant::now());
     ping.is_padded |= is_padded;
     ping.vitals = Some(host.vitals());
+    let sent_at_us = ping.sent_at_us;
     let Ok(mut pong) = host.transport().ping(peer, ping, LEASE).await else { return };
+    // The promise counts from the echoed time, so a wrong echo could extend it.
+    if pong.sent_at_us != sent_at_us {
+        return;
+    }
     host.clock.hear(peer, pong.vitals.as_ref(), asked_at);
     host.hear_vitals(peer, pong.epoch, pong.vitals.take());
     // The peer has just started to support this node. Until now, leaders on this node did not count the peer's
