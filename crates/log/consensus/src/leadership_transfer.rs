@@ -14,7 +14,8 @@
 //!      not elected, or unknown   ─▶ the old leader steps down and campaigns in a later term
 //! ```
 //!
-//! Invariant: during step 3, proposals are paused and the membership does not change.
+//! Invariant: proposals are paused during steps 2 and 3, and the membership does not change during step 3. A leader
+//! that has stepped down is in a later term.
 //!
 //! From step 3 on, acknowledgements do not count as support for the old leader, because the other voters can vote for
 //! the successor despite their nodes' promises (R14). If the request might still reach the successor later, the old
@@ -117,6 +118,8 @@ impl RaftGroup {
             "group {} hands over {vote:?} while its log or its members can change",
             self.id()
         );
+        let own = self.shared.node;
+        assert!(vote.node == own && to.node != own, "node {own} hands over {vote:?} to node {}", to.node);
         let deadline = Instant::now() + ELECTION_DEADLINE + self.extra_time();
         *self.shared.successor_due.lock() = Some((vote.term, Instant::now() + ELECTION_DEADLINE));
         self.shared.acks.begin_transfer(vote);
@@ -153,8 +156,12 @@ impl RaftGroup {
             match self.vote_in_next_term(vote, successor, last).await {
                 // The vote was denied, because an entry was appended after `last`.
                 Some(reply) if reply.vote == vote => {}
-                // The vote was granted, or the core has shut down.
-                Some(_) | None => return,
+                Some(VoteReply { vote: left_for, .. }) => {
+                    assert!(left_for.term > vote.term, "group {} leaves {vote:?} for {left_for:?}", self.id());
+                    return;
+                }
+                // The core has shut down.
+                None => return,
             }
         }
     }
@@ -168,10 +175,24 @@ impl RaftGroup {
         candidate: NodeId,
         last: Option<LogId>,
     ) -> Option<VoteReply> {
+        assert_ne!(
+            candidate,
+            self.shared.node,
+            "group {} would campaign instead of leaving {vote:?}",
+            self.id()
+        );
         let next = Vote { term: Term(vote.term.0 + 1), node: candidate, committed: false };
         let request = VoteRequest { vote: next, last, is_leadership_transfer: true };
         match self.informed_core().await.ok()?.vote(convert::raft_vote_request(request, Some(vote))).await {
-            Ok(reply) => Some(convert::vote_reply(&reply)),
+            Ok(reply) => {
+                let (reply, saved) = (convert::vote_reply(&reply), self.log().vote());
+                assert!(
+                    !reply.is_granted || saved.is_some_and(|saved| saved.supersedes(&next)),
+                    "group {} has stepped down with {next:?}, but saved {saved:?}",
+                    self.id()
+                );
+                Some(reply)
+            }
             Err(error) => {
                 tracing::debug!(group = %self.id(), %error, "the leadership could not be ended");
                 None
@@ -234,6 +255,8 @@ impl RaftGroup {
     /// Step 2: waits until `member` has the whole log, and returns the last entry. Proposals must be paused.
     /// Returns `None` if the member does not catch up in time.
     async fn until_caught_up(&self, member: NodeId, vote: Vote, deadline: Instant) -> Option<Option<LogId>> {
+        let is_paused = *self.shared.is_transferring.borrow();
+        assert!(is_paused, "group {} takes proposals while node {member} gets its last entries", self.id());
         loop {
             let last = self.last_entry().await?;
             if self.shared.acks.has_stored(member, vote, last) {
@@ -293,7 +316,8 @@ impl Pause {
 
 impl Drop for Pause {
     fn drop(&mut self) {
-        self.0.shared.is_transferring.send_replace(false);
+        let was_paused = self.0.shared.is_transferring.send_replace(false);
+        assert!(was_paused, "group {} took proposals before its transfer ended", self.0.id());
     }
 }
 
