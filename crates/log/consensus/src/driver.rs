@@ -15,6 +15,9 @@
 //!
 //! Every event that can change a leader's support wakes its group: a lost, reconnected or restarted node, a vote, and a
 //! leadership transfer. [`RaftHost::changes`] therefore reports the gain or loss of a majority within one round.
+//!
+//! Invariant: only the driver parks a group, and never one in doubt (R20). Only a group without a leader waits to
+//! campaign.
 
 mod campaign_limit;
 mod election;
@@ -151,12 +154,24 @@ pub(crate) async fn drive(host: Weak<RaftHost>) {
             }
             let next = match host.group(id) {
                 Some(group) => {
-                    visit(&host, &group, ActiveGroup { waiting: None, ..state }, &mut limit, &mut repeats).await
+                    let state = ActiveGroup { waiting: None, ..state };
+                    let next = visit(&host, &group, state, &mut limit, &mut repeats).await;
+                    debug_assert!(
+                        next.is_some() || group.is_quarantined() || !group.log().may_lack_acked_entries(),
+                        "group {id} is parked while it is in doubt"
+                    );
+                    next
                 }
                 None => None,
             };
+            assert!(
+                next.is_none_or(|next| next.waiting.is_none() || next.leaderless_since.is_some()),
+                "group {id} has a leader, but waits to campaign: {next:?}"
+            );
             let mut active = driver.active.lock();
-            let is_woken = active.get(&id).is_some_and(|state| state.is_woken);
+            let current = active.get(&id);
+            assert!(current.is_some(), "group {id} was parked during its visit");
+            let is_woken = current.is_some_and(|state| state.is_woken);
             match next {
                 Some(next) => drop(active.insert(id, ActiveGroup { is_woken, ..next })),
                 // The group was woken during the visit, so it stays active.

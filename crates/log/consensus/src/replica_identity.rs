@@ -144,6 +144,12 @@ impl ReplicaIdentity {
                 Ok(Err(error)) => return Err(ConsensusError::Log(LogError::Journal(error)).into()),
                 Err(_) => return Err(ConsensusError::Stopped.into()),
             }
+            assert_eq!(self.incarnation(), to, "group {} has adopted another incarnation", self.log.id());
+            assert!(
+                !self.log.may_lack_acked_entries(),
+                "new member {to} of group {} is in doubt",
+                self.log.id()
+            );
             tracing::info!(group = %self.log.id(), "the replica rejoined its group as a new member and catches up");
         }
         let admitted = self.admit(to);

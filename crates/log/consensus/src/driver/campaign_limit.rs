@@ -3,6 +3,8 @@
 //! After a restart of the cluster, thousands of groups need a leader. If all of them campaigned at once, most votes would
 //! arrive after their timeout, and the repeated elections would keep the nodes overloaded. Groups above the limit wait, and
 //! the driver visits them in the order of their [`Priority`].
+//!
+//! Invariant: at most [`CAMPAIGNS_MAX`] campaigns are in progress.
 
 use std::time::Duration;
 
@@ -38,7 +40,8 @@ impl CampaignLimit {
     pub(super) fn new<'a>(groups: impl Iterator<Item = &'a ActiveGroup>) -> Self {
         let now = Instant::now();
         let in_progress = groups.filter(|group| group.campaign_until.is_some_and(|until| until > now)).count();
-        Self { free: CAMPAIGNS_MAX.saturating_sub(in_progress) }
+        assert!(in_progress <= CAMPAIGNS_MAX, "{in_progress} campaigns are in progress");
+        Self { free: CAMPAIGNS_MAX - in_progress }
     }
 
     /// Returns whether no further campaign can begin.

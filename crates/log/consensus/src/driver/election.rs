@@ -17,6 +17,8 @@
 //!   alive. Otherwise, a group on an overloaded machine might never elect a leader: if votes take longer than
 //!   the delay, the next candidate starts a new term before the previous one has received its votes.
 //! - Slow disks and long links add a pause of their own (see `slow_majority.rs`).
+//!
+//! Invariant: only a voter campaigns, and not while it is barred (R20).
 
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
@@ -57,6 +59,7 @@ pub(super) async fn stand(
     // over by then, and nodes that started together would campaign simultaneously.
     let since = state.leaderless_since.filter(|_| group.shared.liveness.may_vote()).unwrap_or(now);
     let (own, first) = (group.shared.node, first_candidate(group));
+    assert!(!status.is_leader && status.is_voter(own), "group {} campaigns as {status:?}", group.id());
     // The first candidate has no rival, so it waits for its own election as it would for another's.
     let is_awaited =
         |vote: &Vote| vote.node != own || (first == Some(own) && vote.term > founding_term(group.log()));
@@ -70,6 +73,7 @@ pub(super) async fn stand(
         return state;
     }
     let rank = rank(host, group, status);
+    debug_assert!((rank as usize) < status.all_voters().len(), "node {own} has rank {rank} in {status:?}");
     let retry_delay = (RETRY_DELAY + RANK_DELAY / 2 * rank) * backoff;
     let stood_lately = state.stood_at.is_some_and(|stood_at| stood_at + retry_delay > now);
     let gives_way = first.is_some_and(|first| first != own && is_alive(host, group, first));
@@ -88,6 +92,7 @@ pub(super) async fn stand(
         && !group.has_granted_lease()
         && let Some(core) = group.informed_core_if_idle().await
     {
+        assert!(!group.shared.identity.is_barred(), "group {} campaigns while it is barred", group.id());
         // Start with a pre-vote. A replica that cannot win then does not disrupt the others.
         let _ = core.trigger().elect(true).await;
     }

@@ -26,6 +26,7 @@ pub(super) async fn lead(
     mut state: ActiveGroup,
     repeats: &mut RepeatLimit,
 ) -> Option<ActiveGroup> {
+    assert!(status.is_leader, "group {} sends heartbeats as {status:?}", group.id());
     if state.unanswered.take_if(|sent| is_known(group, status, Some(*sent))).is_some() {
         repeats.note_answer();
     }

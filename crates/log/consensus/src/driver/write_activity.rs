@@ -10,7 +10,7 @@
 //!                               write
 //! ```
 //!
-//! Invariant: a group that is not quiet is in the list of [`BusyGroups`], and is woken when it becomes quiet.
+//! Invariant: a group that is not quiet is once in the list of [`BusyGroups`], and is woken when it becomes quiet.
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize};
@@ -91,7 +91,8 @@ impl WriteActivity {
         struct Renewal<'a>(&'a AtomicUsize);
         impl Drop for Renewal<'_> {
             fn drop(&mut self) {
-                self.0.fetch_sub(1, SeqCst);
+                let renewals = self.0.fetch_sub(1, SeqCst);
+                assert_ne!(renewals, 0, "a renewal of the lease ends that was not counted");
             }
         }
         self.lease_renewals.fetch_add(1, SeqCst);
@@ -115,7 +116,13 @@ impl Driver {
         if !is_small || activity.has_follower_readers.load(SeqCst) {
             self.wake(group);
         } else if activity.state.swap(WRITTEN, SeqCst) == QUIET {
-            self.busy.list.lock().push((group, Arc::clone(activity)));
+            let mut list = self.busy.list.lock();
+            debug_assert!(
+                !list.iter().any(|(_, listed)| Arc::ptr_eq(listed, activity)),
+                "group {group} was quiet, but is listed"
+            );
+            list.push((group, Arc::clone(activity)));
+            drop(list);
             self.busy.added.notify_one();
         }
     }

@@ -7,6 +7,8 @@
 //! - The replica may have lost acknowledged entries in a power loss, and they may be missing from the
 //!   candidate's log too (R20).
 //! - The replica has no log (R16).
+//!
+//! Invariant: the core judges a candidate by the whole log, and the log has each vote that is granted.
 
 use highwater_storage::Vote;
 use highwater_types::{NodeId, RaftGroupId, Term, mutant};
@@ -33,9 +35,16 @@ impl RaftHost {
         if is_promised || !group.shared.identity.may_vote_for(request.last) {
             return Ok(not_granted(group));
         }
+        let (id, asked, stored) = (group.id(), request.vote, group.log().bounds().1);
         let reply =
             core.vote(convert::raft_vote_request(request, group.log().vote())).await.map_err(raft_error)?;
-        Ok(PeerReply::Vote(convert::vote_reply(&reply)))
+        let (reply, saved) = (convert::vote_reply(&reply), group.log().vote());
+        assert!(reply.last >= stored, "group {id} votes by {:?}, but has stored {stored:?}", reply.last);
+        assert!(
+            !reply.is_granted || saved.is_some_and(|saved| saved.supersedes(&asked)),
+            "group {id} grants {asked:?}, but has saved {saved:?}"
+        );
+        Ok(PeerReply::Vote(reply))
     }
 
     /// Responds to the pre-vote request that a replica sends before it starts an election.
