@@ -10,6 +10,8 @@
 //! the proposer gets [`Response::PredecessorRejected`]. A run ends when the proposer learns that one of its
 //! proposals has failed. The next run starts at number 0.
 //!
+//! Invariant: each ticket was issued by this order, and the log accepts it at most once.
+//!
 //! [`Response::PredecessorRejected`]: crate::openraft_adapter::type_config::Response::PredecessorRejected
 
 use parking_lot::Mutex;
@@ -30,10 +32,16 @@ pub(crate) struct ProposalOrder {
     logged: Mutex<Next>,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Next {
     run: u64,
     number: u64,
+}
+
+impl Next {
+    fn is_after(&self, ticket: Ticket) -> bool {
+        (self.run, self.number) > (ticket.run, ticket.number)
+    }
 }
 
 impl ProposalOrder {
@@ -49,6 +57,7 @@ impl ProposalOrder {
     /// the next proposal starts a new run.
     pub(crate) fn failed(&self, ticket: Ticket) {
         let mut next = self.proposed.lock();
+        assert!(next.is_after(ticket), "{ticket:?} fails before it was issued: {next:?}");
         if next.run == ticket.run {
             *next = Next { run: ticket.run + 1, number: 0 };
         }
@@ -57,7 +66,9 @@ impl ProposalOrder {
     /// Returns whether the log accepts the proposal with this ticket. If so, it then expects the following
     /// ticket.
     pub(crate) fn admit(&self, ticket: Ticket) -> bool {
+        debug_assert!(self.proposed.lock().is_after(ticket), "{ticket:?} is logged before it was issued");
         let mut next = self.logged.lock();
+        assert!(ticket.run != next.run || ticket.number >= next.number, "{ticket:?} is logged twice: {next:?}");
         let begins = ticket.run > next.run && ticket.number == 0;
         let continues = ticket.run == next.run && ticket.number == next.number;
         if begins || continues {

@@ -1,4 +1,6 @@
 //! Proposes log entries and reports their outcomes.
+//!
+//! Invariant: an outcome fits its proposal in kind and in term. The core pairs the two only by their index.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -116,7 +118,7 @@ impl RaftGroup {
                     }
                 }
             };
-            handles.push(ProposalHandle { state, reservation, place });
+            handles.push(ProposalHandle { state, reservation, place, term });
         }
         handles
     }
@@ -216,6 +218,8 @@ pub struct ProposalHandle {
     reservation: Option<Reservation>,
     /// `None` for an unordered command.
     place: Option<Place>,
+    /// The only term in which the entry may be appended.
+    term: Option<Term>,
 }
 
 /// A proposal's ticket and the order that it belongs to.
@@ -236,12 +240,16 @@ impl Future for ProposalHandle {
         };
         let (reservation, place) = (self.reservation.take(), self.place.take());
         match &result {
-            Ok(_) => {
+            Ok(Proposed { id, base_offset, .. }) => {
+                assert!(self.term.is_none_or(|term| term == id.term), "{id} was proposed for {:?}", self.term);
+                assert!(base_offset.is_none() || reservation.is_some(), "command {id} gets {base_offset:?}");
                 if let Some(reservation) = reservation {
                     reservation.consumed();
                 }
             }
-            Err(_) => {
+            Err(error) => {
+                let is_blank = matches!(error, ConsensusError::PredecessorRejected);
+                assert!(!is_blank || place.is_some(), "an unordered command was replaced by a blank entry");
                 if let Some((proposal_order, ticket)) = place {
                     proposal_order.failed(ticket);
                 }
