@@ -10,6 +10,8 @@
 //!   returns the cause.
 //! - A running group retries the entry until it succeeds. A committed entry can be neither rejected nor
 //!   skipped.
+//!
+//! Invariant: a group starts once, and it is waiting exactly while it retries an entry.
 
 use std::time::Duration;
 
@@ -43,7 +45,8 @@ impl ApplyRetry {
 
     /// Marks the group as running.
     pub(crate) fn started(&self) {
-        self.move_from(Phase::Starting, Phase::Running);
+        let has_moved = self.move_from(Phase::Starting, Phase::Running);
+        assert!(has_moved, "a group starts that is {:?}", *self.phase.borrow());
     }
 
     /// Marks the group as stopped. A waiting entry is no longer retried, but stays in the journal.
@@ -77,6 +80,7 @@ impl ApplyRetry {
     /// # Errors
     /// Returns `error` if the entry must not be retried.
     pub(crate) async fn failed(&self, error: LogError, is_first: bool) -> Result<(), LogError> {
+        assert!(!is_first || !self.is_waiting(), "an entry is applied while an earlier one waits: {error}");
         let mut phase = self.phase.subscribe();
         let may_wait = matches!(*phase.borrow_and_update(), Phase::Running | Phase::Waiting);
         if !may_wait || !error.is_transient() {
@@ -97,6 +101,8 @@ impl ApplyRetry {
     pub(crate) fn resumed(&self) {
         if self.move_from(Phase::Waiting, Phase::Running) {
             tracing::info!("the committed entry that waited is applied");
+        } else {
+            assert!(self.is_stopped(), "a group resumes that is {:?}", *self.phase.borrow());
         }
     }
 

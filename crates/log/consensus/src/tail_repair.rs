@@ -81,6 +81,7 @@ impl RaftHost {
         if log.quarantine().is_some() || lost_batches.is_empty() || mutant!(BatchNotFetched) {
             return Err(TailRepairError::NeedsRebuild);
         }
+        assert!(group.is_quarantined(), "the tail of group {} would change under its core", group.id());
         let mut others = self.other_voters(log).await?.ok_or(TailRepairError::NeedsRebuild)?;
         for lost in lost_batches {
             match self.fetch(log, &lost, &others.voters).await {

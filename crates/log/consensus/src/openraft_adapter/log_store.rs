@@ -1,4 +1,6 @@
 //! Implements openraft's log storage on top of a [`RaftLog`].
+//!
+//! Invariant: the log has the vote of a term before its entries, and ends where the core believes after a truncation.
 
 use std::fmt::Debug;
 use std::io;
@@ -9,7 +11,7 @@ use std::time::Duration;
 use futures_util::{Stream, stream};
 use highwater_storage::disk::{blocking, blocking_in_place};
 use highwater_storage::{Entry, LogError, Payload, RaftLog};
-use highwater_types::RaftIndex;
+use highwater_types::{RaftIndex, Term};
 use openraft::EntryPayload;
 use openraft::alias::{EntryOf, LogIdOf, VoteOf};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -190,6 +192,11 @@ impl RaftLogReader<Types> for LogStore {
                 Err(error) => return Err(convert::io_error(error)),
                 Ok(entries) => {
                     self.read_to = RaftIndex(start + entries.len() as u64);
+                    assert!(
+                        entries.is_empty() || self.read_to.0 <= end,
+                        "a read below {end} reaches {}",
+                        self.read_to
+                    );
                     return entries.into_iter().map(convert::raft_entry).collect();
                 }
             }
@@ -211,6 +218,7 @@ impl RaftLogReader<Types> for LogStore {
             match store.read(start, end, READ_BYTES_MAX).await {
                 Ok(entries) => {
                     let next = RaftIndex(start.0 + entries.len() as u64);
+                    assert!(start < next && next <= end, "a read from {start} below {end} ends at {next}");
                     Some((stream::iter(entries.into_iter().map(Ok).collect::<Vec<_>>()), (store, next)))
                 }
                 Err(error) => Some((stream::iter(vec![Err(error)]), (store, end))),
@@ -275,6 +283,7 @@ impl RaftLogStorage<Types> for LogStore {
             .peek()
             .filter(|entry| matches!(entry.payload, EntryPayload::Normal(Command::Proposed(..))))
             .map(|entry| convert::log_id(&entry.log_id));
+        assert!(!has_skipped || proposed.is_none(), "{proposed:?} follows entries that the core did not know");
         let mut new_entries = Vec::new();
         for entry in entries {
             if let EntryPayload::Membership(membership) = &entry.payload {
@@ -282,6 +291,21 @@ impl RaftLogStorage<Types> for LogStore {
             }
             new_entries.push(convert::new_entry(entry, &self.proposal_order));
         }
+        debug_assert!(
+            new_entries
+                .last()
+                .is_none_or(|last| last.id.term <= self.log.vote().map_or(Term::ZERO, |vote| vote.term)),
+            "group {} appends entries of a term after {:?}",
+            self.log.id(),
+            self.log.vote()
+        );
+        debug_assert!(
+            proposed
+                .is_none_or(|id| self.log.vote().is_some_and(|vote| vote.committed && vote.term == id.term)),
+            "group {} proposes {proposed:?} with {:?}",
+            self.log.id(),
+            self.log.vote()
+        );
         let done = self.completion(proposed, callback);
         self.log.append(new_entries, done).map_err(convert::io_error)?;
         self.activity.note_appended();
@@ -289,7 +313,9 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> Result<(), io::Error> {
-        self.log.truncate_after(last.as_ref().map(|id| convert::log_id(id).index));
+        let last = last.as_ref().map(convert::log_id);
+        self.log.truncate_after(last.map(|id| id.index));
+        assert_eq!(self.log.bounds().1, last, "the log of group {} differs from its core's", self.log.id());
         // The next entries may be applied before they are stored, and they need the places of the truncated ones (R27).
         self.log.sync().await.map_err(io::Error::other)
     }
@@ -309,7 +335,7 @@ pub(crate) mod tests {
         Applied, Applier, Durability, LogId, NewEntry, NewPayload, RaftLogOptions, RestoreError, Store,
         StoreOptions,
     };
-    use highwater_types::{RaftGroupId, SystemRandom, Term, TimestampMs};
+    use highwater_types::{RaftGroupId, SystemRandom, TimestampMs};
 
     use super::*;
 

@@ -1,5 +1,8 @@
 //! Implements openraft's state machine: applies committed entries to a [`RaftLog`], and builds and installs
 //! snapshots.
+//!
+//! Invariant: only committed entries of an intact log are applied, each gets one result, and the applied term never
+//! goes back.
 
 use std::collections::VecDeque;
 use std::io;
@@ -43,6 +46,8 @@ impl StateMachine {
         apply_retry: Arc<ApplyRetry>,
         reservations: Arc<FollowerReservations>,
     ) -> Self {
+        let (damage, lost) = (log.quarantine(), log.lost_batches());
+        assert!(damage.is_none() && lost.is_empty(), "group {} starts with {damage:?} and {lost:?}", log.id());
         Self { log, clock, applied_term: Arc::new(applied_term), apply_retry, reservations }
     }
 
@@ -55,11 +60,18 @@ impl StateMachine {
             responders.push(responder);
         }
         let blank: Vec<bool> = entries.iter().map(|entry| matches!(entry.payload, Payload::Blank)).collect();
-        let Some(term) = entries.last().map(|entry| entry.id.term) else { return Ok(()) };
+        let Some(last) = entries.last().map(|entry| entry.id) else { return Ok(()) };
+        debug_assert!(
+            self.log.committed().is_some_and(|committed| last.index <= committed.index),
+            "group {} applies {last}, but has committed {:?}",
+            self.log.id(),
+            self.log.committed()
+        );
         let applied = self.apply_all(entries.into()).await?;
+        assert_eq!(applied.len(), responders.len(), "group {} lacks results up to {last}", self.log.id());
         // Publish the term before responding, so that the group is already serving when a proposer gets its
         // response.
-        self.applied_term.send_if_modified(|current| std::mem::replace(current, term) != term);
+        self.publish_term(last.term);
         for entry in &applied {
             self.reservations.applied(entry.id.index);
         }
@@ -73,6 +85,13 @@ impl StateMachine {
             });
         }
         Ok(())
+    }
+
+    fn publish_term(&self, term: Term) {
+        self.applied_term.send_if_modified(|current| {
+            assert!(*current <= term, "group {} applies term {term} after {current}", self.log.id());
+            std::mem::replace(current, term) != term
+        });
     }
 
     /// Applies all entries. While the disk is full or no file descriptors are left, keeps retrying.
@@ -149,7 +168,8 @@ impl RaftStateMachine<Types> for StateMachine {
         if !is_first {
             self.apply_retry.resumed();
         }
-        self.applied_term.send_if_modified(|current| std::mem::replace(current, last.term) != last.term);
+        assert_eq!(self.log.applied_id(), Some(last), "group {} has not installed its snapshot", self.log.id());
+        self.publish_term(last.term);
         self.reservations.release_up_to(last.index);
         tracing::info!(group = %self.log.id(), %last, "the replica installed a snapshot from the leader and continues after it");
         Ok(())
@@ -158,7 +178,11 @@ impl RaftStateMachine<Types> for StateMachine {
     /// Called by openraft once a purge is scheduled. If there is no snapshot by then, openraft stops the
     /// leader's core.
     async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<Types, Bytes>>, io::Error> {
-        self.log.current_snapshot().await.map(raft_snapshot).transpose()
+        let (purged, _) = self.log.bounds();
+        let built = self.log.current_snapshot().await;
+        let last = built.as_ref().map(|built| built.last);
+        assert!(purged <= last, "group {} has purged {purged:?}, but offers {last:?} (R17)", self.log.id());
+        built.map(raft_snapshot).transpose()
     }
 }
 

@@ -54,7 +54,13 @@ impl RaftHost {
         log.save_vote(Vote { term: term.next(), node: self.node(), committed: false }, drop);
         let snapshot =
             RaftLogSnapshot { last, membership, next_offset, log_start: next_offset, state, history: None };
-        Ok(log.install_snapshot(snapshot.encode()).await?)
+        log.install_snapshot(snapshot.encode()).await?;
+        assert_eq!(
+            founding_term(&log),
+            term.next(),
+            "group {id} would elect in another term than it has voted in"
+        );
+        Ok(())
     }
 }
 
