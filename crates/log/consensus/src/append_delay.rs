@@ -77,6 +77,7 @@ impl PendingAppend {
 
 impl Drop for PendingAppend {
     fn drop(&mut self) {
-        self.appends.pending.fetch_sub(1, Relaxed);
+        let pending = self.appends.pending.fetch_sub(1, Relaxed);
+        assert_ne!(pending, 0, "an append ends that was not counted");
     }
 }

@@ -37,6 +37,7 @@ impl CatchUpMemory {
     pub(crate) async fn reserve(&self, follower: NodeId, peers: usize, bytes: usize) -> OwnedSemaphorePermit {
         let share_bytes = (self.bytes_max.load(Relaxed) / peers.max(1)).max(1) as u64;
         let permits = ((bytes as u64).min(share_bytes) * u64::from(PERMITS)).div_ceil(share_bytes) as u32;
+        assert!(permits <= PERMITS, "{bytes} bytes would wait for ever for {permits} permits");
         let new_share = || Arc::new(Semaphore::new(PERMITS as usize));
         let share = Arc::clone(self.shares.lock().entry(follower).or_insert_with(new_share));
         share.acquire_many_owned(permits).await.expect("a share is never closed")

@@ -93,6 +93,10 @@ impl CatchUpThrottle {
         }
         let paid = self.paid.map_or(0, |paid| paid.0.saturating_sub(stored.0));
         let (sent, charged) = charge(entries, bytes, grown + paid);
+        assert!(
+            sent <= entries && charged <= bytes,
+            "{sent} of {entries} entries cost {charged} of {bytes} bytes"
+        );
         self.paid = Some(RaftIndex(stored.0 + sent.max(paid)));
         charged
     }
@@ -129,6 +133,7 @@ struct Position {
 
 impl Position {
     fn answered(&mut self, previous: Option<RaftIndex>, last: Option<RaftIndex>) {
+        assert!(last.is_none() || previous <= last, "a request after {previous:?} ends at {last:?}");
         let continues = self.confirmed == previous;
         self.stored = last.filter(|_| continues);
         self.confirmed = last;

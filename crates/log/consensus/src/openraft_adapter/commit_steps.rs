@@ -1,5 +1,7 @@
 //! Advances a follower's commit index in steps while its group is busy with small batches. The follower then applies
 //! several entries with one write to its segment. Raft allows a follower to learn of a commit at any later time.
+//!
+//! Invariant: the leader's commit index never falls below that of the current step.
 
 use std::time::Duration;
 
@@ -23,6 +25,11 @@ pub(super) struct CommitSteps {
 impl CommitSteps {
     /// Returns the commit index for a request with `bytes` bytes of entries. It is never above `committed`.
     pub(super) fn next(&mut self, committed: LogId, bytes: usize, is_busy: bool) -> LogId {
+        debug_assert!(
+            self.told.is_none_or(|(told, _)| told <= committed),
+            "the commit index goes back from {:?} to {committed}",
+            self.told
+        );
         self.bytes += bytes;
         match self.told {
             Some((told, at)) if is_busy && self.bytes <= STEP_BYTES_MAX && at.elapsed() < STEP_TIME_MAX => {

@@ -102,6 +102,11 @@ pub(crate) fn stored_entry(entry: EntryOf<Types>) -> Result<Entry, io::Error> {
 /// Returns an error if the log has not yet set the base offset and leader epoch of a batch. The log always sets
 /// them before the batch is sent.
 pub(crate) fn append(request: AppendEntriesRequest<Types>) -> Result<AppendEntries, io::Error> {
+    let first = request.prev_log_id.map_or(0, |previous| previous.index.saturating_add(1));
+    debug_assert!(
+        request.entries.iter().zip(first..).all(|(entry, index)| entry.log_id.index == index),
+        "the entries of a request from index {first} have a gap"
+    );
     Ok(AppendEntries {
         vote: vote(&request.vote),
         previous: request.prev_log_id.as_ref().map(log_id),

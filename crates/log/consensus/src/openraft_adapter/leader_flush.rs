@@ -4,6 +4,8 @@
 //!
 //! [`LeaderFlush::synced`] holds a sync back only if no follower has any of its entries. The next acknowledgement
 //! releases it, or else the moment at which the group becomes quiet.
+//!
+//! Invariant: syncs are reported in log order (R15), so the latest one covers those that it replaces.
 
 use highwater_storage::LogId;
 use openraft::storage::IOFlushed;
@@ -19,6 +21,8 @@ pub(crate) struct LeaderFlush(Mutex<State>);
 struct State {
     /// The last entry that any follower has acknowledged.
     replicated: Option<LogId>,
+    /// The first entry of the latest sync.
+    synced: Option<LogId>,
     /// The latest sync, which covers the earlier ones.
     held: Option<IOFlushed<Types>>,
 }
@@ -28,6 +32,8 @@ impl LeaderFlush {
     /// for a quiet group cannot be missed.
     pub(super) fn synced(&self, first: LogId, callback: IOFlushed<Types>, is_busy: impl FnOnce() -> bool) {
         let mut state = self.0.lock();
+        let before = state.synced.replace(first);
+        assert!(before < Some(first), "the sync of {first} is reported after that of {before:?}");
         if state.replicated < Some(first) && is_busy() {
             state.held = Some(callback);
         } else {

@@ -5,7 +5,7 @@
 //! With 20 ms of round trip and a follower that needs 3 ms for a request, the leader sends one every 3 ms.
 //!
 //! Invariant: a request is pipelined only after a success in the same stream, so never during the search for the end of
-//! the follower's log.
+//! the follower's log. Each request continues the previous one, and has nothing of a term after its leader's.
 //!
 //! `send_pipelined` hides the conflict of such a request from openraft, because the request may have overtaken an
 //! earlier one. It skips a request without entries, because that would take another connection.
@@ -37,6 +37,7 @@ use crate::openraft_adapter::append_request_size::PROBE_BYTES_MAX;
 const UNREACHABLE_PROBE: Duration = Duration::from_secs(5);
 /// Stays below the 16 appends that a follower of any version queues for a group.
 const PIPELINED_MAX: u32 = 12;
+const _: () = assert!(PIPELINED_MAX < 16, "a follower queues 16 appends");
 /// Larger requests take longer to store than to travel.
 const PIPELINED_BYTES_MAX: usize = 1 << 20;
 /// A purge waits for the stream, so a follower with a hung disk may hold the stream up only this long.
@@ -115,6 +116,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
             if self.has_ended {
                 return Ok(None);
             }
+            assert_eq!(self.in_flight_bytes, 0, "no request to node {} is in flight", self.replica.target.node);
             self.until_ready().await?;
             let mut skipped = None;
             let request = loop {
@@ -195,6 +197,11 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
             "a request to node {} is pipelined without an earlier success",
             self.replica.target.node
         );
+        let (requests, bytes) = (self.in_flight.len(), self.in_flight_bytes);
+        assert!(
+            (1..PIPELINED_MAX as usize).contains(&requests) && bytes < PIPELINED_BYTES_MAX,
+            "a request is pipelined behind {requests} others of {bytes} bytes"
+        );
         if request.entries.is_empty() {
             // The next response renews the lease from the time of the first request that ends at this entry, so not
             // from now (R14).
@@ -215,6 +222,9 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
 
     fn send(&mut self, request: Request, memory: Memory) -> Result<BoxFuture<'a, Response>, RPCError<Types>> {
         let (replica, option, sent_at) = (self.replica, self.option.clone(), Instant::now());
+        if !replica.is_for_heartbeats {
+            self.assert_continues(&request);
+        }
         let previous = request.prev_log_id;
         check_not_purged(replica, previous.as_ref())?;
         let last = request.entries.last().map(|entry| entry.log_id).or(previous);
@@ -228,11 +238,30 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
         }))
     }
 
+    fn assert_continues(&self, request: &Request) {
+        let (group, vote) = (self.replica.network.group, convert::vote(&request.vote));
+        let (previous, sent) =
+            (request.prev_log_id.as_ref().map(convert::log_id), self.sent.map(|(sent, _)| sent));
+        assert!(
+            sent.is_none() || sent == previous,
+            "group {group} sent {sent:?}, and goes on after {previous:?}"
+        );
+        // A leader that is deposed while it reads the entries could otherwise send those of its successor.
+        let last = request.entries.last().map(|entry| convert::log_id(&entry.log_id));
+        assert!(last.is_none_or(|id| id.term <= vote.term), "group {group} sends {last:?} with {vote:?}");
+        let committed = request.leader_commit.as_ref().map(convert::log_id);
+        assert!(
+            committed.is_none_or(|id| id.term <= vote.term),
+            "group {group} commits {committed:?} with {vote:?}"
+        );
+    }
+
     fn receive(&mut self, response: Response) -> Appended {
         let Response { previous, last, bytes, latency, reply } = response;
         let reply = reply?;
         let is_whole = reply == Ok(last);
         self.throttle.answered(previous.as_ref(), last.filter(|_| is_whole).as_ref());
+        assert!(bytes <= self.in_flight_bytes, "{bytes} of {} bytes are answered", self.in_flight_bytes);
         self.in_flight_bytes -= bytes;
         self.latency = Some(latency);
         if !is_whole {
@@ -280,6 +309,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
     /// anyway. If no entries follow, the driver sends a heartbeat instead. Returns the entry before the request.
     fn skip(&self, request: &Request) -> Option<LogIdOf<Types>> {
         let network = &self.replica.network;
+        assert!(request.entries.is_empty(), "group {} skips {} entries", network.group, request.entries.len());
         if !network.activity.is_busy() {
             network.driver.wake(network.group);
         }
