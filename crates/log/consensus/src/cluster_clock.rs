@@ -157,7 +157,12 @@ impl State {
         } else {
             self.follow_majority(own, nodes)
         }
-        assert!(self.now <= self.latest, "the latest time is not before the current one");
+        assert!(
+            self.now <= self.latest,
+            "the latest time {} is before the current one {}",
+            self.latest,
+            self.now
+        );
     }
 
     fn follow_machine(&mut self, own: i64) {
@@ -172,6 +177,7 @@ impl State {
     fn follow_majority(&mut self, own: i64, nodes: usize) {
         let readings = self.readings.iter().filter_map(|(node, reading)| Some((*node, (*reading)?)));
         let readings: Vec<_> = readings.filter(|(_, reading)| reading.at.elapsed() < READING_LASTS).collect();
+        assert!(readings.len() < nodes, "{} other clocks have a say among {nodes} nodes", readings.len());
         let clocks = || std::iter::once(own).chain(readings.iter().map(|(_, reading)| reading.machine));
         let majority =
             clocks().find(|clock| clocks().filter(|other| agree(*clock, *other)).count() * 2 > nodes);

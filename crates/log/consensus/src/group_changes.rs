@@ -1,4 +1,6 @@
 //! Remembers which topics' Raft groups have changed lately, so that a watcher need not visit all groups of the node.
+//!
+//! Invariant: at most [`RECENT_MAX`] changes are listed, and no watcher is ahead of the count.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -31,6 +33,7 @@ impl GroupChanges {
         let Some(seen) = seen.replace(self.count).filter(|seen| *seen >= self.unlisted) else {
             return Scope::All;
         };
+        assert!(seen <= self.count, "a watcher has seen {seen} of {} changes", self.count);
         Scope::Topics(
             self.recent.iter().rev().take_while(|(number, _)| *number > seen).map(|(_, topic)| *topic).gather(),
         )
@@ -47,6 +50,7 @@ impl GroupChanges {
             self.unlisted = self.unlisted.max(number);
         }
         self.recent.push_back((self.count, partition.topic));
+        assert!(self.recent.len() <= RECENT_MAX, "{} changes are listed", self.recent.len());
     }
 
     pub(crate) fn note_all(&mut self) {

@@ -3,6 +3,8 @@
 //! A Raft group has six channels. Each of tokio's takes 512 bytes, and keeps blocks with room for 32 messages, which have
 //! hundreds of bytes here. These take 128 bytes, and store each message in a box. Like tokio's, they serve waiting senders
 //! in order, and let a task that is never idle yield.
+//!
+//! Invariant: the receiver waits only for an empty queue, and a channel without senders gets no new one.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -61,7 +63,9 @@ impl Mpsc for BoxedChannel {
 
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Self {
-        self.0.queue.lock().senders += 1;
+        let mut queue = self.0.queue.lock();
+        assert_ne!(queue.senders, 0, "a sender has outlived the end of its channel");
+        queue.senders += 1;
         Self(Arc::clone(&self.0))
     }
 }
@@ -86,6 +90,8 @@ impl<T: OptionalSend> MpscSender<BoxedChannel, T> for Sender<T> {
             if self.0.room.is_closed() {
                 return Err(SendError(*message));
             }
+            let queued = queue.messages.len();
+            assert!(queue.receiver.is_none() || queued == 0, "the receiver sleeps on {queued} messages");
             permit.forget();
             queue.messages.push_back(message);
             let receiver = queue.receiver.take();

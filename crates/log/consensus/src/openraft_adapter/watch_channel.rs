@@ -2,6 +2,8 @@
 //!
 //! openraft updates about ten watch channels for each entry, and most of them have one receiver or none that waits.
 //! Tokio's channel is made for many receivers: each update locks eight lists of waiters. This channel has one list.
+//!
+//! Invariant: no receiver is ahead of the current version, and a channel without senders gets no new one.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -89,7 +91,8 @@ impl<T: OptionalSend + OptionalSync> WatchSender<WatchChannel, T> for Sender<T> 
 
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Self {
-        self.0.senders.fetch_add(1, SeqCst);
+        let senders = self.0.senders.fetch_add(1, SeqCst);
+        assert_ne!(senders, 0, "a sender has outlived the end of its channel");
         Self(Arc::clone(&self.0))
     }
 }
@@ -115,6 +118,7 @@ impl<T> Receiver<T> {
             let changed = self.shared.changed.notified();
             let is_closed = self.shared.senders.load(SeqCst) == 0;
             let version = self.shared.current.read().version;
+            assert!(self.seen <= version, "a receiver has seen version {} of {version}", self.seen);
             if version != self.seen {
                 self.seen = version;
                 return Ok(());
