@@ -12,6 +12,8 @@
 //! - A follower that needs purged entries receives a snapshot instead. A log with record batches is therefore
 //!   purged only up to an entry that has a retained snapshot.
 //!
+//! Invariant: the tail begins right after `applied`, and all else ends at or before it. `committed ≤ last`.
+//!
 //! Lock order: `applied`, then `state`, then the history. No lock is held across an await, and `state` never during
 //! I/O.
 
@@ -354,6 +356,7 @@ impl RaftLog {
     /// sync.
     pub fn save_committed(&self, committed: Option<LogId>) {
         let mut state = self.state.lock();
+        assert!(committed <= state.last(), "group {} commits {committed:?} after {:?}", self.id, state.last());
         state.committed = state.committed.max(committed);
     }
 
@@ -368,6 +371,21 @@ impl RaftLog {
 }
 
 impl LogState {
+    /// Asserts the order of the log's parts.
+    fn assert_order(&self, group: RaftGroupId) {
+        let Self { purged, applied, log_start, held_from, .. } = *self;
+        let next = applied.map_or(RaftIndex::ZERO, |id| id.index.next());
+        assert_eq!(self.tail.first(), next, "the tail of group {group} does not follow {applied:?}");
+        assert!(purged <= applied, "group {group} has purged {purged:?}, but applied {applied:?}");
+        for kept in self.kept.keys().take(1).chain(self.kept.keys().next_back()) {
+            let is_unpurged = purged.is_none_or(|id| id.index < *kept);
+            assert!(is_unpurged && *kept < next, "group {group} keeps {kept}, not in {purged:?}..{next}");
+        }
+        let snapshot = self.snapshots.iter().next_back().map(RetainedSnapshot::last);
+        assert!(snapshot <= applied, "group {group} has a snapshot at {snapshot:?}, but applied {applied:?}");
+        assert!(held_from <= Some(log_start), "group {group} holds from {held_from:?}, after {log_start}");
+    }
+
     /// Returns the offset below which the segments are not needed: their records are deleted, or in the history (C1).
     fn purgeable_below(&self) -> Offset {
         self.needed_from().max(self.durable_history_end)

@@ -1,4 +1,6 @@
 //! Appends entries to the log and truncates uncommitted ones.
+//!
+//! Invariant: neither a committed entry (R23) nor a quarantined log (R1) is truncated.
 
 use std::sync::Arc;
 
@@ -126,11 +128,14 @@ impl RaftLog {
     /// Until the truncation is [durable](RaftLog::sync), applying their successors can fail with a transient error.
     ///
     /// # Panics
-    /// Panics if `index` is before the last applied entry.
+    /// Panics if `index` is before the last applied or committed entry, or if the log is quarantined.
     pub fn truncate_after(&self, index: Option<RaftIndex>) {
         let mut state = self.state.lock();
         let applied = state.applied.map(|id| id.index);
         assert!(index >= applied, "group {} truncates to {index:?}, below applied {applied:?}", self.id);
+        let committed = state.committed.map(|id| id.index);
+        assert!(index >= committed, "group {} truncates to {index:?}, below committed {committed:?}", self.id);
+        assert_eq!(self.quarantine(), None, "group {} truncates to {index:?}", self.id);
         state.tail.truncate_after(index);
         let done = self.unstage_when_durable(index, Box::new(|_| ()));
         self.submit(vec![Frame::new(self.id, &Change::Truncate(index))], true, done);

@@ -1,5 +1,7 @@
 //! Applies committed entries: writes record batches to their segments, runs the state machine, and advances
 //! the high watermark.
+//!
+//! Invariant: each batch is applied at the high watermark, which then is the first offset of the tail.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -56,6 +58,7 @@ impl AppliedState {
     /// Returns the snapshot as of the last applied entry, or `None` if no entry has been applied yet.
     /// `next_offset` is the base offset of the next batch.
     pub(super) fn snapshot(&self, log: &LogState, next_offset: Offset) -> Option<RaftLogSnapshot> {
+        assert_eq!((self.last, next_offset), (log.applied, log.high_watermark), "a snapshot mixes two states");
         Some(RaftLogSnapshot {
             last: self.last?,
             membership: self.membership.clone(),
@@ -257,7 +260,12 @@ impl RaftLog {
         assert_eq!(popped.map(|p| p.id()), Some(entry.id), "group {} applies what it appended", self.id);
         state.applied = Some(entry.id);
         match &entry.payload {
-            Payload::Batch(batch) => state.high_watermark = batch.next_offset(),
+            Payload::Batch(batch) => {
+                let (base, end) = (batch.base_offset(), state.high_watermark);
+                assert!(base == end || self.segments.is_none(), "group {} applies {base} at {end}", self.id);
+                state.high_watermark = batch.next_offset();
+                assert_eq!(state.tail.start_offset(), state.high_watermark, "the tail of group {}", self.id);
+            }
             Payload::Blank | Payload::Membership(_) | Payload::Control(_) => {
                 state.kept.insert(entry.id.index, Box::new(entry));
             }

@@ -99,6 +99,7 @@ impl RaftLog {
                     }
                 },
             };
+            assert_eq!(entry.id.index, index, "group {} reads another entry", self.id);
             bytes += entry.payload.size_bytes();
             if !found.is_empty() && bytes > bytes_max {
                 break;

@@ -1,6 +1,7 @@
 //! The tail of a Raft group's log: the entries after the last applied one. They can still be truncated.
 //!
-//! Invariant: indexes are contiguous, starting right after the last applied entry.
+//! Invariant: indexes are contiguous, starting right after the last applied entry. Terms, offsets and an entry's
+//! position in the journal never go back. `bytes` is the size of the entries in memory.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -118,6 +119,10 @@ impl Tail {
         (slot.entry.id() == id).then_some(slot.next_offset)
     }
 
+    pub(crate) fn first(&self) -> RaftIndex {
+        self.first
+    }
+
     pub(crate) fn start_offset(&self) -> Offset {
         self.start_offset
     }
@@ -141,6 +146,8 @@ impl Tail {
     pub(crate) fn push(&mut self, entry: TailEntry, next_offset: Offset, written: Option<Position>) {
         let expected = self.first.0 + self.slots.len() as u64;
         assert_eq!(entry.id().index.0, expected, "entries of a log are dense");
+        let (id, last, end) = (entry.id(), self.last(), self.next_offset());
+        assert!(last < Some(id) && end <= next_offset, "{id} ends at {next_offset}, after {last:?} at {end}");
         self.bytes += loaded_bytes(&entry);
         self.slots.push_back(Slot { entry, next_offset, written });
     }
@@ -158,7 +165,8 @@ impl Tail {
         let is_complete = self.get(last.index).is_some_and(|entry| entry.id() == last);
         for slot in self.slots.range_mut(start..end) {
             if is_complete || slot.written.is_none() {
-                slot.written = Some(position);
+                let old = slot.written.replace(position);
+                assert!(old.is_none_or(|old| old.lsn <= position.lsn), "{position} comes after {old:?}");
             }
         }
     }
@@ -171,12 +179,15 @@ impl Tail {
                 self.bytes -= loaded_bytes(&slot.entry);
             }
         }
+        let sizes = self.slots.iter().map(|slot| loaded_bytes(&slot.entry));
+        debug_assert_eq!(self.bytes, sizes.sum::<usize>(), "a truncation to {index:?} miscounts the tail");
     }
 
     /// Removes and returns the first entry, which has just been applied.
     pub(crate) fn pop_applied(&mut self) -> Option<TailEntry> {
         let slot = self.slots.pop_front()?;
         self.bytes -= loaded_bytes(&slot.entry);
+        assert!(!self.is_empty() || self.bytes == 0, "an empty tail has {} bytes", self.bytes);
         self.first = self.first.next();
         self.start_offset = slot.next_offset;
         Some(slot.entry)
@@ -194,6 +205,7 @@ impl Tail {
             }
             None => *self = Self::new(last.index.next(), start_offset),
         }
+        assert_eq!(self.start_offset, start_offset, "the tail does not continue the snapshot at {last}");
     }
 
     /// Returns an empty tail that starts at the same index and offset as this one.
@@ -223,6 +235,7 @@ impl Tail {
         let place = self.slots.partition_point(|slot| slot.entry.id() < entry.id);
         let slot = &mut self.slots[place];
         assert_eq!(slot.entry.id(), entry.id, "the tail has the entry");
+        assert_eq!(offset_after(&entry.payload, slot.next_offset), slot.next_offset, "{} differs", entry.id);
         self.bytes = self.bytes - loaded_bytes(&slot.entry) + entry.payload.size_bytes();
         slot.entry = TailEntry::InMemory(entry);
     }
