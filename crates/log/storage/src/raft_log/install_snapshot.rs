@@ -9,6 +9,8 @@
 //! the file and installs the snapshot again. Old segments are deleted once a checkpoint without them is
 //! durable. In a log without record batches, that checkpoint also makes the snapshot file obsolete, so the file
 //! is deleted too.
+//!
+//! Invariant: a snapshot moves neither the applied entry nor the log start back (R8).
 
 use std::path::Path;
 use std::sync::Arc;
@@ -101,6 +103,8 @@ impl RaftLog {
         done: Completion,
     ) -> Result<(), LogError> {
         let mut applied = self.applied.lock();
+        let (old, new) = (applied.last, snapshot.last);
+        assert!(old.is_none_or(|old| old.index < new.index), "group {} installs {new} at {old:?}", self.id);
         if let StateMachine::Live(applier) = &mut applied.machine {
             let before = applier.snapshot();
             if let Err(error) = applier.restore(&snapshot.state) {
@@ -117,6 +121,7 @@ impl RaftLog {
         }
         {
             let mut state = self.state.lock();
+            let old_start = state.log_start;
             let (last, next_offset) = (snapshot.last, snapshot.next_offset);
             let install = Install { last, next_offset, state_len: file.length, state_crc: file.crc };
             if self.segments.is_some() {
@@ -134,6 +139,8 @@ impl RaftLog {
             state.committed = state.committed.max(Some(last));
             let retained = self.segments.as_ref().map(|_| RetainedSnapshot::durable(file, next_offset));
             state.snapshots.replace(file, retained);
+            assert!(old_start <= state.log_start, "log start {old_start} goes back to {}", state.log_start);
+            state.assert_order(self.id);
             if self.segments.is_some() && !mutant!(PointerIntoDeletedSegment) {
                 // The journal may only point to the remaining entries, in a segment that is about to be deleted (R27).
                 self.copy_tail(&state, |_| ());

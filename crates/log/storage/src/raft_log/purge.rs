@@ -3,6 +3,8 @@
 //! A log with record batches is purged up to a [retained snapshot](super::retained_snapshots) at or before
 //! its log start or its history's end, once a durable checkpoint lists that snapshot. A log without record batches is purged up to
 //! the last applied entry of the newest checkpoint.
+//!
+//! Invariant: `purged` and `checkpointed` only move forward, and stay at or before the last applied entry.
 
 use highwater_types::limits::KEPT_ENTRIES_BYTES_MAX;
 use highwater_types::{Offset, mutant};
@@ -68,9 +70,11 @@ impl RaftLog {
             if Some(upto) <= state.purged {
                 return Ok(());
             }
-            state.purged = Some(upto);
+            let old = state.purged.replace(upto);
+            assert!(old.is_none_or(|old| old.index < upto.index), "{upto} is purged after {old:?}");
             state.kept.retain(|index, _| *index > upto.index);
             state.snapshots.drop_before(upto);
+            state.assert_order(self.id);
             self.submit(vec![Frame::new(self.id, &Change::Purge(upto))], false, Box::new(|_| ()));
         }
         if let Some(segments) = &self.segments {
@@ -139,7 +143,9 @@ impl RaftLog {
     ) -> Result<(), SegmentError> {
         let (unlisted, purged) = {
             let mut state = self.state.lock();
-            state.checkpointed = state.checkpointed.max(applied);
+            let known = state.checkpointed..=state.applied;
+            assert!(known.contains(&applied), "group {} checkpoints {applied:?}, not in {known:?}", self.id);
+            state.checkpointed = applied;
             state.durable_history_end = state.durable_history_end.max(history.end);
             (state.snapshots.checkpointed(snapshots), state.purged)
         };

@@ -4,7 +4,7 @@
 //! One snapshot is retained per segment, as of the entry before the segment's first batch. If all records are
 //! before the log start, an additional snapshot is retained as of the end of the log.
 //!
-//! Invariant: snapshots are in log order, with increasing offsets.
+//! Invariant: snapshots are in log order, with increasing offsets. The file of a retained one is never removed.
 //!
 //! [`RetainedSnapshots::checkpointed`] runs when a checkpoint is durable. Until then, a new snapshot stays in memory,
 //! and the file of a dropped one stays on the disk.
@@ -191,6 +191,8 @@ impl RetainedSnapshots {
         for snapshot in self.list.iter_mut().filter(|snapshot| captured.written.contains(&snapshot.last())) {
             snapshot.bytes = None;
         }
+        let is_retained = |index: &&RaftIndex| self.list.iter().any(|kept| kept.last().index == **index);
+        debug_assert_eq!(self.dropped.iter().find(is_retained), None, "a retained snapshot is dropped");
         self.dropped.extract_if(.., |index| captured.dropped.contains(index)).collect()
     }
 }

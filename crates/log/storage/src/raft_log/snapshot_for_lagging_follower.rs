@@ -3,6 +3,8 @@
 //! A follower needs a snapshot if the leader has already [purged](super::purge) the next entry that the
 //! follower needs. For a log with record batches, the leader sends a [retained
 //! snapshot](super::retained_snapshots). For any other log, it sends a snapshot as of the last applied entry.
+//!
+//! Invariant: only applied entries are in a snapshot.
 
 use std::sync::Arc;
 
@@ -50,6 +52,7 @@ impl RaftLog {
             };
             {
                 let mut state = log.state.lock();
+                assert!(point <= state.applied, "a snapshot at {point:?} is after {:?}", state.applied);
                 state.snapshots.newest_built = state.snapshots.newest_built.max(point);
             }
             log.newest_snapshot()
