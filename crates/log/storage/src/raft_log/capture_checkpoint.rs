@@ -1,4 +1,6 @@
 //! Captures the state of a Raft group's log for a checkpoint.
+//!
+//! Invariant: the state machine, the segments and the log are captured as of the same entry.
 
 use std::sync::Arc;
 
@@ -81,6 +83,12 @@ impl RaftLog {
         let mut state = self.state.lock();
         let (manifest, history) = self.history.capture(state.needed_from());
         self.retain_snapshot_at_end(&applied, &mut state);
+        state.assert_order(self.id);
+        assert_eq!(applied.last, state.applied, "group {} is captured while it applies", self.id);
+        if let Some(work) = &segments {
+            let end = state.log_start.0.max(work.manifest.next_offset);
+            assert_eq!(end, state.high_watermark.0, "the segments of group {} end elsewhere", self.id);
+        }
         let replay_from = match state.tail.is_empty() {
             true => progress.next,
             false => {

@@ -7,6 +7,8 @@
 //! 4. Write both copies of the checkpoint.
 //! 5. Recycle the journal files before the replay position, and delete the segments no longer listed in the
 //!    checkpoint.
+//!
+//! Invariant: the journal is durable up to the captured position, and the replay position never goes back.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -46,6 +48,8 @@ const OPTIONAL_PAUSE_SECONDS: RangeInclusive<u64> = 10..=600;
 pub(super) struct Checkpoints {
     /// Sequence number of the last checkpoint.
     pub(super) sequence: u64,
+    /// LSN at which the replay of the last checkpoint starts, or 0 after a start. Earlier files may be recycled.
+    replay_from_lsn: u64,
     /// Total number of bytes written to the journal at which the next rewrite of uncommitted tails is allowed.
     /// Each rewrite sets this to the current total plus twice the rewritten size. Without the limit, every
     /// checkpoint would rewrite the tail of a group that has had no majority for hours.
@@ -132,8 +136,11 @@ impl Store {
             })
             .collect();
         let durable_lsn = sync_journal(journal).await?;
+        assert!(progress.next.lsn <= durable_lsn + 1, "only LSN {durable_lsn} is durable at {}", progress.next);
 
         let (mut checkpoint, work, replay_from) = assemble(captured, &removed, &progress);
+        let recycled = checkpoints.replay_from_lsn;
+        assert!(recycled <= replay_from.lsn, "the replay goes back from LSN {recycled} to {replay_from}");
         checkpoint.sequence = checkpoints.sequence + 1;
         checkpoint.journal_id = self.journal_id;
         checkpoint.durable_lsn = durable_lsn;
@@ -149,6 +156,7 @@ impl Store {
                 checkpoint::write(&*services.disk, Path::new(layout::CHECKPOINT), &checkpoint, may_compress)
                     .map_err(StoreError::io("writing the checkpoint"))?;
             checkpoints.sequence = checkpoint.sequence;
+            checkpoints.replay_from_lsn = replay_from.lsn;
             checkpoints.note_cost(began, written_bytes);
             for (log, (applied, mark, snapshots, history)) in groups.iter().zip(marks) {
                 log.checkpointed(applied, &snapshots, history).map_err(Arc::new)?;
@@ -219,7 +227,9 @@ pub(super) fn assemble(
     let mut work = Vec::new();
     for log in captured {
         if log.replay_from.lsn < replay_from.lsn {
-            replay_from = log.replay_from;
+            let earlier = log.replay_from;
+            assert!(earlier.generation <= replay_from.generation, "{earlier} is after {replay_from}");
+            replay_from = earlier;
         }
         sections.push(log.section);
         work.push(log.work);
