@@ -7108,7 +7108,9 @@ pub mod log_service_client {
         /// that proxies keep the stream open.
         ///
         /// The subscription follows a partition to its next leader; see start.follows_leaders. If the node is cut off
-        /// from the cluster, or no partition can be started for 10 s, the stream ends with UNAVAILABLE.
+        /// from the cluster, or no partition can be started for 10 s, the stream ends with UNAVAILABLE. If the log
+        /// has lost records that were pushed, as in a power cut, the partition ends with OFFSET_OUT_OF_RANGE. A new
+        /// stream cannot know that: a client that resumes checks its offset with OffsetQuery.end_of_epoch.
         ///
         /// Credit is counted in bytes across the whole stream. The node sends records only while the credit is above
         /// 0, and then subtracts push.charged_bytes. A single push can therefore take the credit below 0, and a batch
@@ -7286,7 +7288,9 @@ pub mod log_service_server {
         /// that proxies keep the stream open.
         ///
         /// The subscription follows a partition to its next leader; see start.follows_leaders. If the node is cut off
-        /// from the cluster, or no partition can be started for 10 s, the stream ends with UNAVAILABLE.
+        /// from the cluster, or no partition can be started for 10 s, the stream ends with UNAVAILABLE. If the log
+        /// has lost records that were pushed, as in a power cut, the partition ends with OFFSET_OUT_OF_RANGE. A new
+        /// stream cannot know that: a client that resumes checks its offset with OffsetQuery.end_of_epoch.
         ///
         /// Credit is counted in bytes across the whole stream. The node sends records only while the credit is above
         /// 0, and then subtracts push.charged_bytes. A single push can therefore take the credit below 0, and a batch
@@ -11102,7 +11106,8 @@ pub struct ReadRecordsRequest {
     /// GetTimeRequest. The default is "earliest", or "latest" with "newest_first".
     #[prost(string, tag = "3")]
     pub from: ::prost::alloc::string::String,
-    /// Continues where an earlier response ended. Replaces "partitions" and "from".
+    /// Continues where an earlier response ended. Replaces "partitions" and "from". Fails with OFFSET_OUT_OF_RANGE if the
+    /// log has lost records before it, as in a restore.
     #[prost(string, tag = "4")]
     pub cursor: ::prost::alloc::string::String,
     /// Only records with this text in the key, the value or a header.
@@ -16294,7 +16299,8 @@ pub struct ReadRequest {
     #[prost(message, optional, tag = "3")]
     pub start: ::core::option::Option<StartPosition>,
     /// Continues where an earlier response ended. Replaces "partitions", "partition_of_key", "start", "only_key" and
-    /// "only_latest".
+    /// "only_latest". Fails with OFFSET_OUT_OF_RANGE if records after it have been deleted, or if the log has lost
+    /// records before it, as in a restore.
     #[prost(string, tag = "4")]
     pub cursor: ::prost::alloc::string::String,
     /// Maximum number of records, up to 10000. 0 means 500.
