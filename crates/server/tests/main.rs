@@ -82,6 +82,7 @@ mod queue_transactions;
 mod quotas;
 mod read_and_poll;
 mod reflection_and_health;
+mod replaced_disks;
 mod replica_placed_again;
 mod replication_factor;
 mod retention;

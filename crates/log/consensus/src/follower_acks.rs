@@ -11,18 +11,21 @@
 //! During a leadership transfer, [`FollowerAcks::supports`] counts no acknowledgement for the old leader, whenever it
 //! was sent. Followers may already vote for the successor while their earlier acknowledgements are still in flight.
 //!
+//! A new incarnation of a member inherits no acknowledgement from the old one.
+//!
 //! Invariant: only an elected leader has acknowledgements or a transfer, and each request in flight is counted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_storage::{LogId, Vote};
-use highwater_types::NodeId;
+use highwater_types::{Incarnation, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::liveness::SupportRun;
+use crate::message::Member;
 
 /// An acknowledgement that a member has sent, or that the leader still needs from a member.
 #[derive(Debug, Clone, Copy)]
@@ -49,6 +52,8 @@ pub(crate) struct FollowerAcks {
 
 #[derive(Default)]
 struct Known {
+    /// The incarnation of each member that all else here is about.
+    incarnations: BTreeMap<NodeId, Incarnation>,
     members: BTreeMap<NodeId, Ack>,
     /// Commit index in the newest in-flight request to each member, and the number of requests in flight.
     commits_in_flight: BTreeMap<NodeId, (Option<LogId>, usize)>,
@@ -59,10 +64,28 @@ struct Known {
 }
 
 impl FollowerAcks {
-    /// Stores an acknowledgement from a member.
-    pub(crate) fn record(&self, member: NodeId, ack: Ack) {
+    /// Notes a member before any request is sent to it. Returns whether its incarnation is new.
+    pub(crate) fn meet(&self, member: Member) -> bool {
+        let mut known = self.known.lock();
+        let is_new = known.incarnations.insert(member.node, member.incarnation) != Some(member.incarnation);
+        if is_new {
+            known.members.remove(&member.node);
+        }
+        is_new
+    }
+
+    /// Stores an acknowledgement from a member, unless another incarnation has replaced that member since.
+    pub(crate) fn record(&self, Member { node: member, incarnation }: Member, ack: Ack) {
         assert!(ack.vote.committed, "node {member} acknowledges {:?}, which is no leader", ack.vote);
         let mut known = self.known.lock();
+        let current = known.incarnations.get(&member);
+        assert!(
+            current.is_some(),
+            "node {member} acknowledges a request that was sent to no known incarnation"
+        );
+        if current != Some(&incarnation) {
+            return;
+        }
         known.failing.remove(&member);
         let is_gain = match known.members.get_mut(&member) {
             Some(before) if before.vote == ack.vote => {

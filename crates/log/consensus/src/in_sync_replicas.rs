@@ -2,8 +2,10 @@
 //! determines which nodes can safely be stopped or removed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use highwater_storage::LogId;
 use highwater_types::{Gather as _, NodeId};
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -49,7 +51,7 @@ impl RaftGroup {
         let raft = self.raft().filter(|_| status.is_serving)?;
         let (lag, never_heard) = (self.lag(raft), self.never_heard(raft));
         let (purged, last) = self.log().bounds();
-        let end = |id: Option<highwater_storage::LogId>| id.map_or(0, |id| id.index.0 + 1);
+        let end = |id: Option<LogId>| id.map_or(0, |id| id.index.0 + 1);
         let held = end(last).saturating_sub(end(purged));
         let membership = {
             let metrics = raft.server_metrics();
@@ -81,6 +83,21 @@ impl RaftGroup {
         let old = metrics.committed_membership_config.membership().get_joint_config().first();
         let voters = metrics.membership_config.membership().voter_ids();
         voters.filter(|voter| old.is_some_and(|old| !old.contains(voter))).map(NodeId).gather()
+    }
+
+    /// Returns whether this replica has had all that a leader had committed, at some time since it started. What the leader
+    /// says of the replica can be seconds old, and so be about an earlier process or disk.
+    pub fn has_caught_up(&self) -> bool {
+        self.shared.has_caught_up.load(Relaxed)
+    }
+
+    /// Takes the commit index of a request that this replica has just handled.
+    pub(crate) fn note_leaders_commit(&self, committed: Option<LogId>) {
+        let has_entry =
+            |id: LogId| self.log().bounds().1.is_some_and(|last| last >= id && last.index >= id.index);
+        if !self.has_caught_up() && committed.is_some_and(has_entry) {
+            self.shared.has_caught_up.store(true, Relaxed);
+        }
     }
 
     /// Samples the lag of the other members, and returns those that keep up.

@@ -90,6 +90,8 @@ pub(crate) struct Shared {
     pub(crate) activity: Arc<WriteActivity>,
     /// The leader that most recently contacted this replica.
     pub(crate) heard_leader: Mutex<Option<HeardLeader>>,
+    /// See [`RaftGroup::has_caught_up`].
+    pub(crate) has_caught_up: AtomicBool,
     /// Serializes requests from leaders. openraft must not receive entries and a snapshot concurrently
     /// (openraft issue 2116).
     pub(crate) inbound: Arc<tokio::sync::Mutex<()>>,

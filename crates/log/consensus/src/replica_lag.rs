@@ -7,7 +7,7 @@
 //!              has the whole log, or reaches a mark within CATCH_UP_TIME_MAX
 //!   lags  ─────────────────────────────────────────────────────────────────▶  keeps up
 //!         ◀─────────────────────────────────────────────────────────────────
-//!              misses a mark for LAG_TIME_MAX; or new leader; or contact lost
+//!              misses a mark for LAG_TIME_MAX; or new leader; or contact lost; or new incarnation
 //! ```
 //!
 //! This costs nothing while entries are appended, but the leader has to sample the lag every few seconds.
@@ -73,6 +73,11 @@ impl ReplicaLag {
             Some((_, set_at)) => (lag.kept_up || set_at.elapsed() <= CATCH_UP_TIME_MAX, next_mark),
         };
         lag.keeps_up()
+    }
+
+    /// Forgets a member whose node has a new replica, which has to show for itself that it keeps up.
+    pub(crate) fn forget(&self, member: NodeId) {
+        self.0.lock().remove(&member);
     }
 
     /// Returns whether a member keeps up, according to the last sample.

@@ -1,11 +1,12 @@
 //! Three nodes in simulated time, for scenarios that wait for elections, leases or deadlines between nodes.
 
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 use std::sync::Arc;
 
 use highwater_server::NodeConfig;
-use highwater_storage::disk::SimDisk;
-use highwater_types::{NodeId, Random};
+use highwater_storage::disk::{Disk as _, SimDisk};
+use highwater_types::{Clock as _, NodeId, Random, TimestampMs};
 use tokio::time::Instant;
 
 use super::memory_network::MemoryNetwork;
@@ -18,14 +19,20 @@ pub(crate) struct SimulatedCluster {
     network: MemoryNetwork,
     began: Instant,
     random: Arc<dyn Random>,
+    change: fn(NodeConfig) -> NodeConfig,
 }
 
 impl SimulatedCluster {
     /// Node 1 bootstraps the cluster, and the others join it. On return, any one of them may fail.
     pub(crate) async fn start() -> (Self, Vec<Simulated>) {
+        Self::start_with(|config| config).await
+    }
+
+    /// Like [`Self::start`], with a change to each node's configuration.
+    pub(crate) async fn start_with(change: fn(NodeConfig) -> NodeConfig) -> (Self, Vec<Simulated>) {
         let disks = [1, 2, 3].map(SimDisk::new);
         let cluster =
-            Self { disks, network: MemoryNetwork::default(), began: Instant::now(), random: seeded(1) };
+            Self { disks, network: MemoryNetwork::default(), began: Instant::now(), random: seeded(1), change };
         let mut nodes = Vec::new();
         for id in 1..=3 {
             nodes.push(cluster.start_node(id).await);
@@ -42,11 +49,26 @@ impl SimulatedCluster {
             grpc: own(first.grpc),
             peer: own(first.peer),
             seeds: if id == 1 { Vec::new() } else { vec![first.grpc.to_string()] },
-            ..first
+            ..(self.change)(first.clone())
         };
-        let (disk, clock) = (&self.disks[usize::from(id - 1)], Arc::new(Running(self.began)));
+        let (disk, clock) = (self.disk(id), Arc::new(Running(self.began)));
         let network = self.network.seen_from(machine(id));
         Box::pin(Simulated::start_on(network, disk, Arc::clone(&self.random), clock, change)).await
+    }
+
+    pub(crate) fn disk(&self, id: u8) -> &SimDisk {
+        &self.disks[usize::from(id - 1)]
+    }
+
+    pub(crate) fn now(&self) -> TimestampMs {
+        Running(self.began).now()
+    }
+
+    /// Returns the size of the segments on a node's disk, whether or not its logs still list them.
+    pub(crate) fn segment_bytes(&self, id: u8) -> u64 {
+        let disk = self.disk(id);
+        let segments = disk.files().into_iter().filter(|file| file.ends_with(".log"));
+        segments.map(|file| disk.open(Path::new(&file)).and_then(|file| file.len()).expect("it exists")).sum()
     }
 
     /// Cuts the power of a node, and starts it again.

@@ -50,7 +50,8 @@ impl Admin {
             }
             match self.leaders.current(&self.replicas, *id).filter(|leader| self.cluster.is_reachable(*leader))
             {
-                Some(leader) => leader != own && self.leaders.out_of_sync(*id).contains(&own),
+                Some(leader) if leader == own => false,
+                Some(_) => !group.has_caught_up() || self.leaders.out_of_sync(*id).contains(&own),
                 None => since.elapsed() < LEADER_TIMEOUT,
             }
         };

@@ -88,12 +88,12 @@ impl GroupNetwork {
     }
 
     fn peer(&self, target: u64, info: &MemberInfo, is_for_heartbeats: bool) -> Peer {
-        let replica = RemoteReplica {
-            network: self.clone(),
-            target: Member { node: NodeId(target), incarnation: info.incarnation() },
-            is_for_heartbeats,
-            commit_steps: Mutex::default(),
-        };
+        let target = Member { node: NodeId(target), incarnation: info.incarnation() };
+        if self.acks.meet(target) {
+            self.lag.forget(target.node);
+        }
+        let replica =
+            RemoteReplica { network: self.clone(), target, is_for_heartbeats, commit_steps: Mutex::default() };
         Peer { replica, throttle: CatchUpThrottle::default() }
     }
 }
@@ -165,7 +165,7 @@ impl RemoteReplica {
             }
         }
         self.network.activity.flush.release(ack.stored);
-        self.network.acks.record(self.target.node, ack);
+        self.network.acks.record(self.target, ack);
         Ok(result)
     }
 

@@ -165,7 +165,7 @@ async fn receive_append(
     check_entries(group, &append)?;
     check_keeps_committed(group, &append)?;
     group.shared.reservations.reserve(group.log(), &append.entries)?;
-    let term = append.vote.term;
+    let (term, committed) = (append.vote.term, append.committed);
     let [first, last] = [append.entries.first(), append.entries.last()].map(|entry| Some(entry?.id));
     let reply = group.append(append).await?;
     // The append has truncated any conflicting entries from an earlier leader, so release their reservations.
@@ -175,6 +175,7 @@ async fn receive_append(
     }
     if !matches!(reply, AppendReply::HigherVote(_)) {
         *group.shared.heard_leader.lock() = Some(HeardLeader { term, epoch, at: Instant::now() });
+        group.note_leaders_commit(committed);
     }
     Ok(PeerReply::AppendEntries(reply))
 }

@@ -251,6 +251,7 @@ impl RaftHost {
             activity: parts.activity,
             driver: self.driver.clone(),
             heard_leader: Mutex::new(None),
+            has_caught_up: AtomicBool::new(false),
             inbound: Arc::default(),
             fast_path: tokio::sync::Mutex::default(),
             history_copy: Arc::default(),

@@ -1,0 +1,80 @@
+//! Tests what a cluster says and does after a node has come back with an empty disk.
+
+use highwater_harness::{Wait, eventually};
+use highwater_proto::v1;
+use highwater_server::NodeConfig;
+use highwater_storage::disk::SimDisk;
+
+use crate::support::simulated::Simulated;
+use crate::support::simulated_cluster::SimulatedCluster;
+use crate::support::{append_at, once_led, until_healthy_at};
+
+async fn status(node: &Simulated) -> v1::GetClusterStatusResponse {
+    let status = node.admin().get_cluster_status(v1::GetClusterStatusRequest::default()).await;
+    status.expect("a status").into_inner()
+}
+
+async fn may_stop(node: &Simulated, node_id: u64) -> bool {
+    let described = node.admin().describe_node(v1::DescribeNodeRequest { node_id, ..Default::default() }).await;
+    described.is_ok_and(|described| described.into_inner().stop_check.is_some_and(|check| check.may_stop))
+}
+
+async fn lead_on(node: &Simulated, topic: &str, partition: u32, to_node_id: u64) {
+    let transfer =
+        v1::TransferLeaderRequest { topic: topic.to_owned(), partition, to_node_id, ..Default::default() };
+    once_led(async || node.admin().transfer_leader(transfer.clone()).await).await;
+}
+
+async fn lose_disk(cluster: &SimulatedCluster, id: u8, node: Simulated) {
+    node.kill(cluster.disk(id)).await;
+    cluster.disk(id).copy_from(&SimDisk::new(u64::from(id) + 100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_disk_is_neither_healthy_nor_ready_nor_relied_on_before_it_has_the_records_of_idle_partitions() {
+    let slow_copies = |config| NodeConfig { catch_up_bytes_per_second: 2 << 20, ..config };
+    let (cluster, mut nodes) = SimulatedCluster::start_with(slow_copies).await;
+    nodes[0].create("events", 2).await;
+    for partition in 0..2 {
+        lead_on(&nodes[0], "events", partition, 1).await;
+    }
+    for number in 0..80 {
+        append_at(&mut nodes[0].log(), "events", number % 2, &[7; 500_000], cluster.now()).await;
+    }
+    until_healthy_at(nodes[0].admin(), 3).await;
+    let whole = cluster.segment_bytes(1);
+    lose_disk(&cluster, 3, nodes.remove(2)).await;
+    cluster.disk(3).set_sync_delay(400..401);
+    let third = cluster.start_node(3).await;
+
+    let wait = Wait::new("all three promises are made");
+    loop {
+        let promises = [
+            status(&nodes[0]).await.is_healthy,
+            third.http("/readyz").await.0 == 200,
+            may_stop(&nodes[0], 2).await,
+        ];
+        let copied = cluster.segment_bytes(3);
+        assert!(copied == whole || promises == [false; 3], "{promises:?} with {copied} of {whole} bytes");
+        if promises == [true; 3] {
+            break;
+        }
+        wait.pause().await.expect("in time");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_was_away_for_a_moment_is_not_ready_before_it_has_what_it_missed() {
+    let (cluster, mut nodes) = SimulatedCluster::start().await;
+    nodes[0].create("events", 1).await;
+    lead_on(&nodes[0], "events", 0, 1).await;
+    until_healthy_at(nodes[0].admin(), 3).await;
+    nodes.remove(2).kill(cluster.disk(3)).await;
+    for _ in 0..60 {
+        append_at(&mut nodes[0].log(), "events", 0, &[7; 500_000], cluster.now()).await;
+    }
+    cluster.disk(3).set_sync_delay(300..301);
+    let third = cluster.start_node(3).await;
+    eventually("it is ready", async || third.http("/readyz").await.0 == 200).await;
+    assert_eq!(cluster.segment_bytes(3), cluster.segment_bytes(1));
+}
