@@ -1,13 +1,16 @@
 //! Tests what a cluster says and does after a node has come back with an empty disk.
 
+use std::time::Duration;
+
 use highwater_harness::{Wait, eventually};
 use highwater_proto::v1;
 use highwater_server::NodeConfig;
 use highwater_storage::disk::SimDisk;
+use tokio::time::sleep;
 
 use crate::support::simulated::Simulated;
 use crate::support::simulated_cluster::SimulatedCluster;
-use crate::support::{append_at, once_led, until_healthy_at};
+use crate::support::{append_at, bounds, once_led, until_healthy_at};
 
 async fn status(node: &Simulated) -> v1::GetClusterStatusResponse {
     let status = node.admin().get_cluster_status(v1::GetClusterStatusRequest::default()).await;
@@ -28,6 +31,14 @@ async fn lead_on(node: &Simulated, topic: &str, partition: u32, to_node_id: u64)
 async fn lose_disk(cluster: &SimulatedCluster, id: u8, node: Simulated) {
     node.kill(cluster.disk(id)).await;
     cluster.disk(id).copy_from(&SimDisk::new(u64::from(id) + 100));
+}
+
+/// Gives the operator's consent, and starts the node with its empty disk.
+async fn replace(cluster: &SimulatedCluster, id: u8, through: &Simulated) -> Simulated {
+    let consent = v1::ReplaceNodeRequest { node_id: id.into(), ..Default::default() };
+    eventually("the consent is stored", async || through.admin().replace_node(consent.clone()).await.is_ok())
+        .await;
+    cluster.start_node(id).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -77,4 +88,30 @@ async fn a_node_that_was_away_for_a_moment_is_not_ready_before_it_has_what_it_mi
     let third = cluster.start_node(3).await;
     eventually("it is ready", async || third.http("/readyz").await.0 == 200).await;
     assert_eq!(cluster.segment_bytes(3), cluster.segment_bytes(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_has_copied_its_records_deletes_them_as_early_as_the_others() {
+    let each_second = |config| NodeConfig { maintenance_interval: Duration::from_secs(1), ..config };
+    let (cluster, mut nodes) = SimulatedCluster::start_with(each_second).await;
+    let configs =
+        [("retention.ms", "60000"), ("segment.ms", "5000")].map(|(name, value)| (name.into(), value.into()));
+    let topic =
+        v1::CreateTopicRequest { name: "visits".to_owned(), configs: configs.into(), ..Default::default() };
+    nodes[0].admin().create_topic(topic).await.expect("created");
+    let mut written = Vec::new();
+    for second in 0..130 {
+        if second == 60 {
+            lose_disk(&cluster, 3, nodes.remove(2)).await;
+            nodes.push(replace(&cluster, 3, &nodes[0]).await);
+            until_healthy_at(nodes[0].admin(), 3).await;
+            lead_on(&nodes[0], "visits", 0, 3).await;
+        }
+        written.push(cluster.now());
+        append_at(&mut nodes[0].log(), "visits", 0, b"visit", cluster.now()).await;
+        sleep(Duration::from_secs(1)).await;
+        let (start, _) = bounds(&mut nodes[0].log(), "visits", 0).await.expect("it is led");
+        let age_ms = cluster.now().0 - written[usize::try_from(start).expect("an offset")].0;
+        assert!(age_ms <= 68_000, "in second {second}, the oldest record is {age_ms} ms old");
+    }
 }

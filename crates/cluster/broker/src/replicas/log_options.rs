@@ -32,6 +32,8 @@ fn segment_options(config: &TopicConfig) -> SegmentOptions {
             u64::MAX
         }),
         segment_ms: config.segment_ms,
+        retention_ms: (config.retention_ms.filter(|_| config.cleanup_policy.deletes_segments()))
+            .or(config.local_retention_ms.filter(|_| config.is_tiered())),
         index_interval_bytes: config.index_interval_bytes,
     }
 }

@@ -58,6 +58,7 @@ impl RaftLogOptions {
             segments: message.segments.map(|segments| SegmentOptions {
                 segment_bytes: segments.segment_bytes,
                 segment_ms: segments.segment_ms,
+                retention_ms: None,
                 index_interval_bytes: segments.index_interval_bytes,
             }),
         })

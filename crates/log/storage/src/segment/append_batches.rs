@@ -65,7 +65,7 @@ impl SegmentedLog {
                 continue;
             }
             let active = self.segment_for(&mut writer, first.batch, now)?;
-            let count = batches_that_fit(&writer, &active.extent, rest);
+            let count = batches_that_fit(&mut writer, &active.extent, rest);
             let (group, after) = rest.split_at(count);
             match self.write_group(&mut writer, &active, group, now) {
                 Ok(()) => rest = after,
@@ -242,12 +242,13 @@ fn extend(extent: &mut Extent, batch: &StampedBatch, now: TimestampMs) {
 }
 
 /// Returns how many of `batches` can be appended to the active segment with one write. Always at least one.
-fn batches_that_fit(writer: &Writer, extent: &Extent, batches: &[Append<'_>]) -> usize {
+fn batches_that_fit(writer: &mut Writer, extent: &Extent, batches: &[Append<'_>]) -> usize {
     let mut size = extent.size;
     let fits = batches.iter().take(BATCHES_PER_WRITE_MAX).take_while(|append| {
         size += append.batch.size_in_bytes() as u64;
         size <= writer.options.segment_bytes
             && append.batch.next_offset().0 - extent.base.0 <= SEGMENT_OFFSETS_MAX
     });
-    fits.count().max(1)
+    let fitting = &batches[..fits.count()];
+    writer.count_within_span(extent, fitting.iter().map(|append| append.batch)).max(1)
 }

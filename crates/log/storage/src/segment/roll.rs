@@ -4,6 +4,8 @@
 //! - The next batch would make the active segment larger than `segment.bytes`, or exceed the maximum number of
 //!   offsets per segment.
 //! - The segment's first batch is older than `segment.ms`.
+//! - The next batch is `segment.ms` newer than the segment's first by their timestamps, and has not expired. A replica
+//!   that copies a week of records in a minute would otherwise keep them in one segment, for another week.
 //! - Retention has to remove the segment.
 //! - The active segment is corrupt.
 //!
@@ -23,7 +25,7 @@ use super::error::SegmentError;
 use super::extent::Extent;
 use super::open::list;
 use super::segment_file::{Durable, LOG, Segment, parse_file_name};
-use super::segmented_log::{Published, PublishedSegment, SegmentedLog, Writer};
+use super::segmented_log::{Published, PublishedSegment, SegmentOptions, SegmentedLog, Writer};
 use crate::disk::blocking_in_place;
 
 /// Maximum number of offsets per segment. The index stores relative offsets in 32 bits.
@@ -95,9 +97,17 @@ impl SegmentedLog {
             return self.start_segment(writer, room(), FreeSpace::All);
         };
         let extent = &active.extent;
+        let is_beyond_span = writer.count_within_span(extent, [batch]) == 0;
+        let timestamp = batch.header().max_timestamp;
+        let has_expired = writer.options.retention_ms.is_some_and(|ms| timestamp.0.saturating_add(ms) < now.0);
+        // Years of old records, which retention deletes together, need no segment for each period.
+        if is_beyond_span && has_expired {
+            writer.span_start = Some(timestamp);
+        }
         let full = extent.size > 0
             && (extent.size + size > writer.options.segment_bytes
                 || batch.next_offset().0 - extent.base.0 > SEGMENT_OFFSETS_MAX
+                || (is_beyond_span && !has_expired)
                 || is_expired(writer, extent, now));
         if full {
             match self.start_segment(writer, room(), FreeSpace::All) {
@@ -155,6 +165,7 @@ impl SegmentedLog {
         }
         writer.allocated = allocated;
         writer.indexed_at = Some(0);
+        writer.span_start = None;
         writer.is_roll_postponed = false;
         Ok(next)
     }
@@ -190,6 +201,26 @@ impl SegmentedLog {
         writer.allocated = 0;
         writer.indexed_at = None;
         writer.is_roll_postponed = false;
+    }
+}
+
+impl Writer {
+    /// Returns how many of the next batches may join the active segment, as far as their timestamps decide.
+    pub(super) fn count_within_span<'a>(
+        &mut self,
+        extent: &Extent,
+        batches: impl IntoIterator<Item = &'a StampedBatch>,
+    ) -> usize {
+        let (SegmentOptions { segment_ms, retention_ms, .. }, start) = (self.options, &mut self.span_start);
+        let is_within = |batch: &&StampedBatch| {
+            let timestamp = batch.header().max_timestamp;
+            if retention_ms.is_none() || timestamp == TimestampMs::NONE {
+                return true;
+            }
+            let earlier = Some(extent.max_timestamp()).filter(|earlier| *earlier != TimestampMs::NONE);
+            timestamp.0.saturating_sub(start.get_or_insert(earlier.unwrap_or(timestamp)).0) < segment_ms
+        };
+        batches.into_iter().take_while(is_within).count()
     }
 }
 

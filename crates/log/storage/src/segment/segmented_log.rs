@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use highwater_types::limits::BATCH_BYTES_MAX;
-use highwater_types::{Offset, RaftIndex, Term};
+use highwater_types::{Offset, RaftIndex, Term, TimestampMs};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::byte_source::Wait;
@@ -37,6 +37,9 @@ pub struct SegmentOptions {
     pub segment_bytes: u64,
     /// Age of a segment's first batch, in milliseconds, at which a new segment starts (`segment.ms`).
     pub segment_ms: i64,
+    /// Age at which records are deleted, if they are. Until then, their timestamps count towards `segment_ms` too.
+    /// Not stored, because each start of a replica sets it.
+    pub retention_ms: Option<i64>,
     /// Number of bytes between index entries (`index.interval.bytes`).
     pub index_interval_bytes: u64,
 }
@@ -44,7 +47,12 @@ pub struct SegmentOptions {
 impl Default for SegmentOptions {
     /// Returns Kafka's defaults.
     fn default() -> Self {
-        Self { segment_bytes: 1 << 30, segment_ms: 7 * 24 * 60 * 60 * 1000, index_interval_bytes: 4096 }
+        Self {
+            segment_bytes: 1 << 30,
+            segment_ms: 7 * 24 * 60 * 60 * 1000,
+            retention_ms: None,
+            index_interval_bytes: 4096,
+        }
     }
 }
 
@@ -82,6 +90,9 @@ pub(crate) struct Writer {
     /// Position of the last index entry in the active segment. `None` if unknown, for example after opening
     /// the log.
     pub(crate) indexed_at: Option<u64>,
+    /// Timestamp from which the records of the active segment count towards `segment.ms`. `None` before the first
+    /// append to it since the log was opened.
+    pub(crate) span_start: Option<TimestampMs>,
     /// Whether the directory is known to exist.
     pub(crate) dir_exists: bool,
     /// Whether the log was opened read-only.
@@ -188,6 +199,7 @@ impl SegmentedLog {
             options,
             allocated,
             indexed_at: None,
+            span_start: None,
             dir_exists: false,
             read_only: false,
             is_roll_postponed: false,

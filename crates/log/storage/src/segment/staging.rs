@@ -130,7 +130,8 @@ impl SegmentedLog {
         );
         let end = start + total_bytes(new);
         let fits = end <= writer.options.segment_bytes
-            && new.last()?.batch.next_offset().0 - extent.base.0 <= SEGMENT_OFFSETS_MAX;
+            && new.last()?.batch.next_offset().0 - extent.base.0 <= SEGMENT_OFFSETS_MAX
+            && writer.count_within_span(&extent, new.iter().map(|append| append.batch)) == new.len();
         if writer.is_roll_postponed || !fits || new.first()?.batch.base_offset() != offset {
             return None;
         }

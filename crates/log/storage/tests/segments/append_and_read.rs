@@ -1,7 +1,7 @@
 //! Tests that appended batches can be read back from any offset and with any size limit.
 
 use highwater_records::Compression;
-use highwater_storage::segment::{Append, SegmentError, SegmentedLog, verify_partition};
+use highwater_storage::segment::{Append, SegmentError, SegmentOptions, SegmentedLog, verify_partition};
 use highwater_types::{Offset, RaftIndex, Term, TimestampMs};
 
 use crate::segments::support::{
@@ -165,6 +165,21 @@ fn an_old_segment_is_sealed_but_not_when_the_clock_goes_back() {
     append(&log, &model.make(&[1], 5, Compression::None)).expect("an append");
     assert_eq!(log.segments().len(), 2);
     assert_same(&log, &model);
+}
+
+#[test]
+fn copied_records_get_a_segment_for_each_period_unless_they_have_expired_or_never_will() {
+    for (retention_ms, bases) in [(Some(450), &[0, 12, 14, 16, 18][..]), (None, &[0])] {
+        let mut bed = Bed::sim(1);
+        bed.options = SegmentOptions { segment_bytes: 1 << 20, segment_ms: 100, retention_ms, ..bed.options };
+        let (log, mut model) = (bed.create(Offset(0)), Model::new(Offset(0)));
+        let made: Vec<_> = (0..20).map(|number| model.make(&[number * 50], 5, Compression::None)).collect();
+        let copied: Vec<_> =
+            made.iter().map(|made| Append { batch: &made.batch, index: made.index, term: made.term }).collect();
+        log.append_all(&copied, TimestampMs(1000)).expect("an append");
+        assert!(log.segments().iter().map(|segment| segment.base.0).eq(bases.iter().copied()));
+        assert_same(&log, &model);
+    }
 }
 
 #[test]

@@ -37,6 +37,7 @@ fn run(seed: u64) {
     let options = SegmentOptions {
         segment_bytes: 300 + rng.below(2000),
         segment_ms: i64::MAX,
+        retention_ms: None,
         index_interval_bytes: 1 + rng.below(500),
     };
     for life in 0..4 {

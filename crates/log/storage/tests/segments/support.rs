@@ -196,7 +196,7 @@ pub(crate) fn on_both_disks(scenario: impl Fn(Bed)) {
 }
 
 pub(crate) fn small_segments() -> SegmentOptions {
-    SegmentOptions { segment_bytes: 700, segment_ms: i64::MAX, index_interval_bytes: 150 }
+    SegmentOptions { segment_bytes: 700, segment_ms: i64::MAX, retention_ms: None, index_interval_bytes: 150 }
 }
 
 pub(crate) fn append(log: &SegmentedLog, model: &ModelBatch) -> Result<(), SegmentError> {

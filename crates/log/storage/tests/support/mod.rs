@@ -108,7 +108,8 @@ pub fn open(disk: impl Disk, random: &Seeded) -> Result<Arc<Store>, OpenError> {
 }
 
 pub fn group_options(durability: Durability, segment_bytes: u64) -> RaftLogOptions {
-    let segments = SegmentOptions { segment_bytes, segment_ms: i64::MAX, index_interval_bytes: 512 };
+    let segments =
+        SegmentOptions { segment_bytes, segment_ms: i64::MAX, retention_ms: None, index_interval_bytes: 512 };
     RaftLogOptions { durability, segments: Some(segments) }
 }
 
