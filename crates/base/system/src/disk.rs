@@ -78,6 +78,10 @@ pub trait Disk: Send + Sync + 'static {
     }
     /// Returns the free disk space in bytes.
     fn free_bytes(&self) -> io::Result<u64>;
+    /// Returns how many more files and directories fit on the disk, or `None` if it has no such limit.
+    fn free_inodes(&self) -> io::Result<Option<u64>> {
+        Ok(None)
+    }
     /// Returns the size of the file system in bytes.
     fn total_bytes(&self) -> io::Result<u64>;
     /// Returns the id of the machine's current boot. It changes on reboot or power loss, but not when the

@@ -8,6 +8,7 @@ pub mod backoff;
 pub mod clock;
 mod cluster_name;
 mod date;
+pub mod disk_report;
 pub mod dynamic_settings;
 pub mod error_code;
 pub mod exit_code;

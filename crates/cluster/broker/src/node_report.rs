@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_types::{NodeId, Offset, PartitionId, limits};
+use highwater_types::{NodeId, Offset, PartitionId, disk_report};
 
 use crate::NodeFault;
 
@@ -17,8 +17,8 @@ pub struct NodeReport {
     pub metadata_version: u64,
     /// Size of the file system that contains the data directory, in bytes. 0 if unknown.
     pub disk_total_bytes: u64,
-    /// Free space on the file system that contains the data directory, in bytes. If at most
-    /// [`limits::DISK_RESERVE_BYTES`] are free, the disk counts as full and the node rejects records.
+    /// Free space on the file system that contains the data directory, in bytes. It also tells whether
+    /// the disk is full: see [`disk_report`].
     pub disk_free_bytes: u64,
     /// Total size of all segments, in bytes.
     pub data_bytes: u64,
@@ -80,8 +80,7 @@ impl NodeReport {
     /// Returns true if the node accepts records. It rejects them while it is read-only or its disk is full. A
     /// disk of unknown size never counts as full.
     pub fn takes_records(&self) -> bool {
-        let is_full = self.disk_total_bytes > 0 && self.disk_free_bytes <= limits::DISK_RESERVE_BYTES;
-        self.read_only.is_none() && !is_full
+        self.read_only.is_none() && !disk_report::is_full(self.disk_total_bytes, self.disk_free_bytes)
     }
 }
 
@@ -147,6 +146,8 @@ impl ReplicaState {
 
 #[cfg(test)]
 mod tests {
+    use highwater_types::limits;
+
     use super::*;
 
     #[test]

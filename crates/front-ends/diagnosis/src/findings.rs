@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_proto::v1::{NodeFault, TransactionState, TransactionSummary};
+use highwater_types::disk_report;
 use highwater_types::limits::{DISK_RESERVE_BYTES, TRANSACTION_NOTICE_MS};
 use highwater_types::wording::{bytes, counted, escaped, name_list, span};
 use serde::de::value::{self, StrDeserializer};
@@ -376,14 +377,17 @@ fn read_only(node: &NodeView) -> Option<Finding> {
     Some(node_finding(FindingKind::NodeReadOnly, node, message, next))
 }
 
+fn has_full_disk(node: &NodeView) -> bool {
+    node.disk_total_bytes
+        .zip(node.disk_free_bytes)
+        .is_some_and(|(total, free)| disk_report::is_full(total, free))
+}
+
 fn full_disk(node: &NodeView) -> Option<Finding> {
-    // A node reports a full journal disk itself, with other advice.
-    if node.faults.iter().any(|fault| fault.kind == FindingKind::DiskFull) {
+    // A node reports a full journal disk or a lack of inodes itself, with other advice.
+    if !has_full_disk(node) || node.faults.iter().any(|fault| fault.kind == FindingKind::DiskFull) {
         return None;
     }
-    // A total of 0 means that the node could not determine its disk size.
-    node.disk_total_bytes.filter(|total| *total > 0)?;
-    node.disk_free_bytes.filter(|free| *free <= DISK_RESERVE_BYTES)?;
     let id = node.node_id;
     let message = format!(
         "the disk of node {id} has only its reserve of {} left: the node rejects records",
@@ -396,8 +400,8 @@ fn full_disk(node: &NodeView) -> Option<Finding> {
 }
 
 fn low_disk(node: &NodeView) -> Option<Finding> {
-    node.disk_free_bytes.filter(|free| *free > DISK_RESERVE_BYTES)?;
-    let percent = node.disk_free_percent().filter(|percent| *percent < DISK_LOW_PERCENT)?;
+    let percent =
+        node.disk_free_percent().filter(|percent| *percent < DISK_LOW_PERCENT && !has_full_disk(node))?;
     let message = format!("the disk of node {} has {percent}% left", node.node_id);
     let next = "free some space, shorten a topic's retention, or add a node";
     Some(node_finding(FindingKind::DiskLow, node, message, next.to_owned()))

@@ -127,6 +127,18 @@ impl NodeFault {
         )
     }
 
+    /// Describes a disk that has free space, but no room for more files. `setting` names its directory.
+    pub fn no_inodes(node: NodeId, setting: &str) -> Self {
+        Self::new(
+            DISK_FULL,
+            format!("the disk of node {node} has run out of inodes, and counts as full"),
+            format!(
+                "other nodes lead its partitions where they can; delete files on the file system of {setting} until \
+                 `df -i` shows a few hundred free inodes, and it continues by itself"
+            ),
+        )
+    }
+
     /// Describes a budget of memory that has made clients wait.
     pub fn memory(node: NodeId, purpose: &str) -> Self {
         Self::new(

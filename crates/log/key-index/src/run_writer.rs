@@ -3,9 +3,8 @@
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
-use highwater_storage::RaftLog;
 use highwater_storage::disk::{CachedFile, DiskFile};
-use highwater_types::limits::DISK_RESERVE_BYTES;
+use highwater_storage::{FreeSpace, RaftLog};
 
 use super::run_file::{ENTRY_BYTES, Fence, PAGE_BYTES, PAGE_ENTRIES, RunFile, put_entry};
 use super::{KeyEntry, RunSource, folder};
@@ -24,7 +23,7 @@ pub(super) struct RunWriter {
 impl RunWriter {
     pub(super) fn create(log: &RaftLog, source: RunSource, entries_max: u64) -> io::Result<Self> {
         let disk = log.disk();
-        if disk.free_bytes()? < DISK_RESERVE_BYTES + entries_max * ENTRY_BYTES as u64 {
+        if FreeSpace::AboveReserve.shortage(disk, entries_max * ENTRY_BYTES as u64)?.is_some() {
             return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk is nearly full"));
         }
         // The last part tells a run from the one that it replaces after compaction.

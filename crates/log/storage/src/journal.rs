@@ -84,8 +84,8 @@ pub struct Journal {
 impl Journal {
     /// Reserves `bytes` bytes of journal space. Call [`Journal::release`] once the data has been written or
     /// discarded.
-    pub fn reserve(&self, bytes: u64) -> Capacity {
-        self.space.reserve(bytes)
+    pub fn reserve(&self, bytes: u64, usable: crate::FreeSpace) -> Capacity {
+        self.space.reserve(bytes, usable)
     }
 
     /// Releases space reserved with [`Journal::reserve`].

@@ -15,6 +15,7 @@ pub mod applier;
 pub mod checkpoint;
 pub mod directory;
 pub mod entry;
+mod full_disk;
 pub mod history;
 pub mod inspect;
 pub mod journal;
@@ -26,6 +27,7 @@ mod watermarks;
 pub use applier::{Applied, Applier, RestoreError};
 pub use directory::layout;
 pub use entry::{Entry, LogId, Payload, Vote};
+pub use full_disk::{FreeSpace, Shortage};
 pub use highwater_system::disk;
 pub use raft_log::{
     AppliedEntry, BuiltSnapshot, Durability, LogError, LostBatch, NewEntry, NewPayload, RaftLog,

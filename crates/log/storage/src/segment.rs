@@ -58,6 +58,7 @@ mod verify;
 pub use append_batches::Append;
 pub(crate) use byte_source::Wait;
 pub use damaged_segments::DamagedSegment;
+pub(crate) use disk_space::check_free;
 pub use error::{Damage, SegmentError};
 pub use log_slices::{IndexedBatch, LogSlices};
 pub use manifest::{RUN_RECORD_BYTES_MAX, RunRecord, SEGMENT_RECORD_BYTES_MAX, SegmentManifest, SegmentRecord};

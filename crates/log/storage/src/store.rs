@@ -4,7 +4,6 @@ mod adopt_repair;
 mod corruption_on_start;
 mod erase_journal;
 mod error;
-mod full_disk;
 mod group_lifecycle;
 mod metrics;
 mod open;
@@ -27,7 +26,7 @@ pub use open::StoreOptions;
 use self::take_checkpoint::Checkpoints;
 use crate::directory::old_copy::PeerJournals;
 use crate::disk::Disk;
-use crate::journal::{DiskDelay, Journal, JournalError};
+use crate::journal::{DiskDelay, Journal, JournalError, JournalOptions};
 use crate::raft_log::{RaftLog, Services};
 use crate::segment::MapBudget;
 
@@ -36,7 +35,7 @@ pub type OnFailure = Arc<dyn Fn(&JournalError) + Send + Sync>;
 
 /// A node's store. The lock on the data directory ensures that only one process has the store open.
 pub struct Store {
-    services: Services,
+    pub(crate) services: Services,
     journal_id: u64,
     recovered_lsn: Option<u64>,
     peer_journals: PeerJournals,
@@ -74,6 +73,11 @@ impl Store {
     /// Returns the disk that contains the store.
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.services.disk
+    }
+
+    /// Returns the size limits of the journal, or `None` if the store is read-only.
+    pub fn journal_options(&self) -> Option<JournalOptions> {
+        self.services.journal.get().map(|journal| *journal.options())
     }
 
     /// Returns the last LSN that this process found in the journal, or `None` if the store is read-only.

@@ -12,8 +12,8 @@ use highwater_records::BatchBuilder;
 use highwater_storage::disk::{Disk, SimDisk};
 use highwater_storage::journal::frame::CommitBatchHeader;
 use highwater_storage::{
-    Durability, NewEntry, NewPayload, Payload, RaftLog, RaftLogOptions, Reservation, ReserveError, Store,
-    layout,
+    Durability, NewEntry, NewPayload, Payload, RaftLog, RaftLogOptions, Reservation, ReserveError, Shortage,
+    Store, layout,
 };
 use highwater_types::RaftGroupId;
 use highwater_types::limits::{DISK_RESERVE_BYTES, SEGMENT_FIRST_ALLOCATION_BYTES};
@@ -203,7 +203,7 @@ fn a_full_disk_refuses_produce_only_and_takes_it_again_when_freed() {
         disk.set_capacity(Some(total));
         let used = total - disk.free_bytes().unwrap();
         disk.set_capacity(Some(used + DISK_RESERVE_BYTES + (300 << 10)));
-        assert!(!store.is_full(DISK_RESERVE_BYTES + 1), "nothing was refused");
+        assert_eq!(store.shortage(), None, "nothing was refused");
         let refusal = loop {
             match log.reserve(4000) {
                 Ok(reservation) => {
@@ -215,7 +215,12 @@ fn a_full_disk_refuses_produce_only_and_takes_it_again_when_freed() {
             }
         };
         assert!(matches!(refusal, ReserveError::NoSpace { .. }), "{refusal}");
-        assert!(store.is_full(DISK_RESERVE_BYTES + 1), "a little free space does not let producers continue");
+        assert!(disk.free_bytes().unwrap() > DISK_RESERVE_BYTES);
+        assert_eq!(
+            store.shortage(),
+            Some(Shortage::Bytes),
+            "a little free space does not let producers continue"
+        );
         let before = look(&log).entries;
         for term in 2..40 {
             save_vote(&log, term).await.unwrap();
@@ -226,7 +231,7 @@ fn a_full_disk_refuses_produce_only_and_takes_it_again_when_freed() {
         assert_eq!(look(&log).entries, before, "reads go on");
         // Once space is freed, a retry succeeds without a restart.
         disk.set_capacity(None);
-        assert!(!store.is_full(disk.free_bytes().unwrap()));
+        assert_eq!(store.shortage(), None);
         let mut reserved: Option<Reservation> = None;
         for _ in 0..50 {
             if let Ok(reservation) = log.reserve(4000) {

@@ -16,6 +16,7 @@ use std::ops::Range;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use rustix::fs::{Mode, OFlags};
@@ -50,6 +51,8 @@ struct Root {
     /// Likewise for freeing large files.
     gradual_delete: OnceLock<Option<GradualDelete>>,
     descriptors: SpareDescriptors,
+    /// Whether the file system has ever reported a free inode. Those without a limit may always report none.
+    counts_inodes: AtomicBool,
 }
 
 impl Root {
@@ -71,6 +74,7 @@ impl RealDisk {
                 writeback: OnceLock::new(),
                 gradual_delete: OnceLock::new(),
                 descriptors: SpareDescriptors::default(),
+                counts_inodes: AtomicBool::new(false),
             }),
         }
     }
@@ -246,6 +250,15 @@ impl Disk for RealDisk {
         let usage = rustix::fs::statvfs(&self.root.path)
             .map_err(|error| failed("measure the free space of", &self.root.path, error))?;
         Ok(usage.f_bavail.saturating_mul(usage.f_frsize))
+    }
+
+    fn free_inodes(&self) -> io::Result<Option<u64>> {
+        assert_may_block("measure");
+        let usage = rustix::fs::statvfs(&self.root.path)
+            .map_err(|error| failed("count the free inodes of", &self.root.path, error))?;
+        let is_counted = usage.f_files > 0 && usage.f_favail > 0;
+        let was_counted = self.root.counts_inodes.fetch_or(is_counted, Ordering::Relaxed);
+        Ok((is_counted || was_counted).then_some(usage.f_favail))
     }
 
     fn total_bytes(&self) -> io::Result<u64> {

@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use rustix::io::Errno;
 
 use super::error::failed;
 use super::path::components;
@@ -85,6 +86,9 @@ impl Disk for SimDisk {
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let (mut state, names) = self.read("create", path)?;
         state.operations += 1;
+        if state.free_inodes() == Some(0) {
+            return Err(failed("create", path, io::Error::from(Errno::NOSPC)));
+        }
         let inode = state.names.create_file(&names).map_err(|error| failed("create", path, error))?;
         Ok(self.handle(&mut state, inode, path))
     }
@@ -136,6 +140,11 @@ impl Disk for SimDisk {
     fn free_bytes(&self) -> io::Result<u64> {
         let (state, _) = self.read("measure the free space of", Path::new(""))?;
         Ok(state.free_bytes())
+    }
+
+    fn free_inodes(&self) -> io::Result<Option<u64>> {
+        let (state, _) = self.read("count the free inodes of", Path::new(""))?;
+        Ok(state.free_inodes())
     }
 
     fn total_bytes(&self) -> io::Result<u64> {

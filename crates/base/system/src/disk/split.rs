@@ -80,6 +80,10 @@ impl Disk for SplitDisk {
         self.main.free_bytes()
     }
 
+    fn free_inodes(&self) -> io::Result<Option<u64>> {
+        self.main.free_inodes()
+    }
+
     fn total_bytes(&self) -> io::Result<u64> {
         self.main.total_bytes()
     }

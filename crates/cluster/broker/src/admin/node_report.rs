@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use highwater_consensus::MemberStatus;
 use highwater_controller::PartitionPhase;
-use highwater_types::{Distribution, limits};
+use highwater_types::{Distribution, disk_report};
 
 use super::Admin;
 use crate::NodeFault;
@@ -39,16 +39,13 @@ impl Admin {
     /// Creates the status report of this node.
     pub async fn node_report(&self) -> NodeReport {
         let groups = self.replicas.groups();
-        let disk = self.replicas.disk_use().await;
-        let free = disk.total_bytes - disk.used_bytes;
-        let is_only_journal_full = !disk.is_full && self.replicas.is_journal_disk_full().await;
-        let is_full = disk.is_full || is_only_journal_full;
+        let (disk, full) = self.replicas.measure_disks().await;
         let mut report = NodeReport {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime: self.started_at.elapsed(),
             metadata_version: self.cluster.version(),
             disk_total_bytes: disk.total_bytes,
-            disk_free_bytes: if is_full { free.min(limits::DISK_RESERVE_BYTES) } else { free },
+            disk_free_bytes: disk_report::free_bytes(disk.total_bytes - disk.used_bytes, full.is_some()),
             replicas: u32::try_from(groups.len()).unwrap_or(u32::MAX),
             set_aside_bytes: self.replicas.damage().set_aside_bytes.load(Ordering::Relaxed),
             read_only: self.cluster.read_only(),
@@ -63,9 +60,7 @@ impl Admin {
             stop_phase: self.announced_stop.phase(),
             ..NodeReport::default()
         };
-        if is_only_journal_full {
-            report.faults.push(NodeFault::full_journal_disk(self.cluster.node()));
-        }
+        report.faults.extend(full.and_then(|full| full.fault(self.cluster.node())));
         let image = self.cluster.image();
         for (id, group) in groups {
             let (status, size) = (group.status(), group.log().size_bytes());

@@ -3,35 +3,50 @@
 use std::sync::Arc;
 
 use highwater_controller::DiskUse;
+use highwater_storage::Shortage;
 use highwater_storage::disk::blocking;
-use highwater_types::{PartitionId, PartitionIndex, RaftGroupId, TopicId};
+use highwater_types::{NodeId, PartitionId, PartitionIndex, RaftGroupId, TopicId};
 
 use super::LocalReplicas;
+use crate::NodeFault;
 
-impl LocalReplicas {
-    /// Returns how full the disk is. A disk that cannot be measured has the size 0, and is not full.
-    pub(crate) async fn disk_use(&self) -> DiskUse {
-        let store = self.host.store();
-        let disk = Arc::clone(store.disk());
-        match blocking(&**store.disk(), move || (disk.total_bytes(), disk.free_bytes())).await {
-            (Ok(total_bytes), Ok(free)) => DiskUse {
-                total_bytes,
-                used_bytes: total_bytes.saturating_sub(free),
-                is_full: store.is_full(free),
-            },
-            _ => DiskUse { total_bytes: 0, used_bytes: 0, is_full: false },
+/// Why a node stores no records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FullDisk {
+    Data(Shortage),
+    /// Deleting records frees nothing on the journal's own disk, so [`DiskUse`] is not about it.
+    Journal(Shortage),
+}
+
+impl FullDisk {
+    /// Returns `None` for the usual cause, which the figures of the node's report show.
+    pub(crate) fn fault(self, node: NodeId) -> Option<NodeFault> {
+        match self {
+            Self::Data(Shortage::Bytes) => None,
+            Self::Data(Shortage::Inodes) => Some(NodeFault::no_inodes(node, "data.dir")),
+            Self::Journal(Shortage::Bytes) => Some(NodeFault::full_journal_disk(node)),
+            Self::Journal(Shortage::Inodes) => Some(NodeFault::no_inodes(node, "data.journal_dir")),
         }
     }
+}
 
-    /// Returns whether the journal's own disk is full. This is not part of [`Self::disk_use`], which decides whether records
-    /// are deleted early: that would free nothing on this disk.
-    pub(crate) async fn is_journal_disk_full(&self) -> bool {
-        let store = self.host.store();
-        if store.disk().journal_disk().is_none() {
-            return false;
-        }
-        let measured = Arc::clone(store);
-        blocking(&**store.disk(), move || measured.is_journal_disk_full()).await
+impl LocalReplicas {
+    /// Returns how full the disk of the data directory is. A disk that cannot be measured has the size 0.
+    pub(crate) async fn disk_use(&self) -> DiskUse {
+        self.measure_disks().await.0
+    }
+
+    /// Like [`Self::disk_use`], and also tells which of the node's disks is full.
+    pub(crate) async fn measure_disks(&self) -> (DiskUse, Option<FullDisk>) {
+        let store = Arc::clone(self.host.store());
+        blocking(&**self.host.store().disk(), move || {
+            let (total_bytes, free_bytes) =
+                store.disk().total_bytes().ok().zip(store.disk().free_bytes().ok()).unwrap_or_default();
+            let (used_bytes, shortage) = (total_bytes.saturating_sub(free_bytes), store.shortage());
+            let full = shortage.map(FullDisk::Data).or_else(|| store.journal_shortage().map(FullDisk::Journal));
+            (DiskUse { total_bytes, used_bytes, is_full: shortage.is_some() }, full)
+        })
+        .await
     }
 
     /// Returns the size of a topic's segments on this node, whether or not its replicas run.

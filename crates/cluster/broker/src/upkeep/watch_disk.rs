@@ -23,19 +23,17 @@ pub(super) async fn watch_disk(leaders: Arc<Leaders>, replicas: Arc<LocalReplica
     let Some(journal) = store.journal_options() else { return };
     let mut refill_at = Instant::now();
     loop {
-        let disk = replicas.disk_use().await;
-        let is_full = disk.is_full || replicas.is_journal_disk_full().await;
+        let (disk, full) = replicas.measure_disks().await;
+        let is_full = full.is_some();
         if is_full != leaders.has_full_disk(node) {
             let free_bytes = disk.total_bytes - disk.used_bytes;
-            match is_full {
-                true if !disk.is_full => tracing::error!(
-                    "the disk of data.journal_dir is full: this node hands over the partitions that others can lead; free some space there, and it continues by itself"
-                ),
-                true => tracing::error!(
+            match full.map(|full| full.fault(node)) {
+                Some(Some(fault)) => tracing::error!("{}: {}", fault.message, fault.next),
+                Some(None) => tracing::error!(
                     free_bytes,
                     "the disk is full: this node stores no records and hands over the partitions that others can lead; free some space or shorten a topic's retention, and it continues by itself"
                 ),
-                false => tracing::info!(free_bytes, "the disk has space again"),
+                None => tracing::info!(free_bytes, "the disk has space again"),
             }
             leaders.set_own_disk(node, is_full);
             look_at_data_aside(&replicas, is_full).await;

@@ -29,6 +29,8 @@ pub const LOCK: &str = "lock";
 pub const RESERVE: &str = "reserve";
 /// Like [`RESERVE`], but exists only while a start would need more.
 pub const EXTRA_RESERVE: &str = "reserve.extra";
+/// Directory of empty files, whose inodes are kept for the next start or checkpoint.
+pub const INODE_RESERVE: &str = "checkpoint/inodes";
 /// File that records how far the scrub has come. It is in [`CHECKPOINT`], so that it is set aside with the data.
 pub const SCRUB: &str = "checkpoint/scrub";
 /// File that records how far the journals of the other nodes have come.

@@ -3,17 +3,21 @@
 //! The space is allocated to a file whose length stays 0, so a copy of the data directory does not grow by it. The node's own
 //! producers never fill the disk: they stop at [`DISK_RESERVE_BYTES`](highwater_types::limits::DISK_RESERVE_BYTES).
 //!
+//! In the data directory, empty files keep inodes in the same way.
+//!
 //! A journal directory has a reserve of its own, because a start writes to both disks.
 
 use std::io;
 use std::path::Path;
 
-use super::layout::{EXTRA_RESERVE, RESERVE};
+use super::layout::{EXTRA_RESERVE, INODE_RESERVE, RESERVE};
 use crate::disk::Disk;
 use crate::journal::JournalOptions;
 
 /// The reserve takes at most this fraction of a small disk.
 const DISK_DIVISOR: u64 = 8;
+/// Enough for a start, or for a checkpoint that lets dozens of partitions delete segments. Each of those has four files.
+const KEPT_INODES: u64 = 64;
 
 /// Returns the space that a start can need: it copies the journal since the last checkpoint before it frees the old files.
 fn needed_bytes(disk: &dyn Disk, journal: &JournalOptions) -> io::Result<u64> {
@@ -25,20 +29,46 @@ fn needed_bytes(disk: &dyn Disk, journal: &JournalOptions) -> io::Result<u64> {
 /// # Errors
 /// Returns an error if the file cannot be created or extended.
 pub fn fill(disk: &dyn Disk, journal: &JournalOptions) -> io::Result<()> {
-    allocate(disk, RESERVE, needed_bytes(disk, journal)?.min(disk.free_bytes()? / 2))?;
-    disk.journal_disk().map_or(Ok(()), |other| fill(&**other, journal))
+    for disk in std::iter::once(disk).chain(disk.journal_disk().map(|other| &**other)) {
+        allocate(disk, RESERVE, needed_bytes(disk, journal)?.min(disk.free_bytes()? / 2))?;
+    }
+    fill_inodes(disk)
 }
 
-/// Frees the reserve if less space is free than a start can need. Returns whether it has freed anything.
+fn fill_inodes(disk: &dyn Disk) -> io::Result<()> {
+    let folder = Path::new(INODE_RESERVE);
+    // Taking the last inodes above the disk's own reserve would make it full.
+    let can_spare = |free: u64| free >= crate::full_disk::INODE_RESERVE + 2 * KEPT_INODES;
+    if !disk.free_inodes()?.is_some_and(can_spare) || disk.exists(&folder.join(KEPT_INODES.to_string()))? {
+        return Ok(());
+    }
+    disk.create_dir_all(folder)?;
+    for file in (1..=KEPT_INODES).map(|number| folder.join(number.to_string())) {
+        if !disk.exists(&file)? {
+            disk.create(&file)?;
+        }
+    }
+    Ok(())
+}
+
+/// A file system whose inodes were already used up when the node started looks like one that does not count them.
+fn release_inodes_if_short(disk: &dyn Disk) -> io::Result<bool> {
+    let folder = Path::new(INODE_RESERVE);
+    let is_short = disk.free_inodes()?.is_none_or(|free| free < KEPT_INODES) && disk.exists(folder)?;
+    if is_short {
+        disk.remove_dir_all(folder)?;
+    }
+    Ok(is_short)
+}
+
+/// Frees a reserve if less is free than a start can need. Returns whether it has freed anything.
 ///
 /// # Errors
 /// Returns an error if the disk cannot be measured, or the file cannot be removed.
 pub fn release_if_short(disk: &dyn Disk, journal: &JournalOptions) -> io::Result<bool> {
     let is_other_freed = disk.journal_disk().map_or(Ok(false), |other| release_if_short(&**other, journal))?;
-    if disk.free_bytes()? >= needed_bytes(disk, journal)? {
-        return Ok(is_other_freed);
-    }
-    Ok(release(disk, RESERVE)? || is_other_freed)
+    let are_bytes_freed = disk.free_bytes()? < needed_bytes(disk, journal)? && release(disk, RESERVE)?;
+    Ok(release_inodes_if_short(disk)? || are_bytes_freed || is_other_freed)
 }
 
 /// Keeps up to `bytes` in addition to the reserve, if the disk can spare them. Returns how many it has kept.

@@ -6,16 +6,15 @@ use std::sync::Arc;
 
 use highwater_records::{Batch, EncodedRecord};
 use highwater_types::Offset;
-use highwater_types::limits::DISK_RESERVE_BYTES;
 
 use super::HistoryError;
 use super::block_index::BlockIndex;
 use super::file::HistoryFile;
 use super::folder::{Folder, INDEX, LOG};
 use super::manifest::FileRecord;
-use crate::RaftLog;
 use crate::disk::DiskFile;
-use crate::segment::SegmentError;
+use crate::segment::{SegmentError, check_free};
+use crate::{FreeSpace, RaftLog};
 
 /// A pass rewrites a whole file to remove one record, and a repair fetches a whole file.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -116,10 +115,7 @@ impl OpenFile {
         if needed == 0 {
             return Ok(());
         }
-        let free = folder.disk.free_bytes().map_err(failed)?;
-        if free < needed + DISK_RESERVE_BYTES {
-            return Err(SegmentError::NoSpace { needed, free, reserve: DISK_RESERVE_BYTES });
-        }
+        check_free(&*folder.disk, &self.file.path(), needed, FreeSpace::AboveReserve)?;
         let end = self.file.record.size;
         let start = end - needed;
         self.handle.write_all_at(&mut [IoSlice::new(&self.unwritten)], start).map_err(failed)?;

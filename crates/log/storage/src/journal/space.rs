@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use highwater_types::limits;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -15,6 +14,7 @@ use super::backlog::{Backlog, Checkpointed};
 use super::options::JournalOptions;
 use super::spare_files::{self, JournalFiles, Pace};
 use super::write::Writer;
+use crate::FreeSpace;
 use crate::directory::reserve;
 use crate::disk::Disk;
 
@@ -62,6 +62,8 @@ struct Room {
     /// Whether the last attempt to prepare a file failed.
     is_full: bool,
     is_file_requested: bool,
+    /// The space that the requested file may take.
+    usable: FreeSpace,
     is_closing: bool,
     /// The first and the latest of the reservations that have had to wait since one last succeeded.
     busy: Option<(Instant, Instant)>,
@@ -113,7 +115,7 @@ impl JournalSpace {
         &self.options
     }
 
-    pub(super) fn reserve(&self, bytes: u64) -> Capacity {
+    pub(super) fn reserve(&self, bytes: u64, usable: FreeSpace) -> Capacity {
         let options = &self.options;
         let mut room = self.room.lock();
         if self.is_too_long(&room) || self.backlog().must_wait() {
@@ -130,6 +132,7 @@ impl JournalSpace {
             return Capacity::Reserved;
         }
         room.is_file_requested = true;
+        room.usable = room.usable.max(usable);
         let is_full = room.is_full;
         if !is_full {
             room.note_busy();
@@ -260,7 +263,7 @@ impl JournalSpace {
         if self.files().has_blank_spare() {
             return Ok(());
         }
-        self.prepare_above_reserve(pace)
+        self.prepare_in(FreeSpace::AboveReserve, pace)
     }
 
     pub(super) fn request_blank_file(&self) -> io::Result<()> {
@@ -303,7 +306,8 @@ impl JournalSpace {
 
     /// Prepares one spare file. After a failure, the next request retries.
     fn prepare_file(&self) {
-        let prepared = self.prepare_above_reserve(Pace::Fast);
+        let usable = std::mem::take(&mut self.room.lock().usable);
+        let prepared = self.prepare_in(usable, Pace::Fast);
         let mut room = self.room.lock();
         room.is_file_requested = false;
         match prepared {
@@ -324,11 +328,10 @@ impl JournalSpace {
         self.changed.notify_waiters();
     }
 
-    /// Prepares a spare file unless that would use up part of the disk reserve. On a full disk, checkpoints and
-    /// deletes need the reserve in order to free space (R3).
-    fn prepare_above_reserve(&self, pace: Pace) -> io::Result<()> {
+    /// Prepares a spare file if it fits into the `usable` space.
+    fn prepare_in(&self, usable: FreeSpace, pace: Pace) -> io::Result<()> {
         let file_bytes = self.options.file_bytes;
-        if self.disk.free_bytes()? < file_bytes + limits::DISK_RESERVE_BYTES {
+        if usable.shortage(&*self.disk, file_bytes)?.is_some() {
             return Err(io::ErrorKind::StorageFull.into());
         }
         let pace = if self.backlog().is_disk_busy() { Pace::Deferred } else { pace };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::RaftLog;
+use crate::FreeSpace;
 use crate::journal::Capacity;
 use crate::segment::SegmentError;
 
@@ -67,14 +68,22 @@ impl RaftLog {
     /// # Errors
     /// Returns an error, and reserves nothing, if the space is not available (see [`ReserveError`]).
     pub fn reserve(self: &Arc<Self>, bytes: usize) -> Result<Reservation, ReserveError> {
-        let reserved = self.reserve_room(bytes);
+        self.reserve_in(bytes, FreeSpace::AboveReserve)
+    }
+
+    /// Like [`RaftLog::reserve`], in the `usable` space.
+    ///
+    /// # Errors
+    /// As for [`RaftLog::reserve`].
+    pub fn reserve_in(self: &Arc<Self>, bytes: usize, usable: FreeSpace) -> Result<Reservation, ReserveError> {
+        let reserved = self.reserve_room(bytes, usable);
         if matches!(reserved, Err(ReserveError::NoSpace { .. })) {
             self.services.lacks_room.store(true, Ordering::Relaxed);
         }
         reserved
     }
 
-    fn reserve_room(self: &Arc<Self>, bytes: usize) -> Result<Reservation, ReserveError> {
+    fn reserve_room(self: &Arc<Self>, bytes: usize, usable: FreeSpace) -> Result<Reservation, ReserveError> {
         if let Some(reason) = self.quarantine() {
             return Err(ReserveError::Quarantined(reason.to_owned()));
         }
@@ -83,7 +92,7 @@ impl RaftLog {
         };
         let segment_bytes = bytes as u64;
         let journal_bytes = segment_bytes + ENTRY_OVERHEAD_BYTES;
-        match journal.reserve(journal_bytes) {
+        match journal.reserve(journal_bytes, usable) {
             Capacity::Reserved => {}
             Capacity::Busy => return Err(ReserveError::Busy),
             Capacity::Full => {
@@ -92,7 +101,7 @@ impl RaftLog {
         }
         let mut reservation = Reservation { log: self.clone(), journal_bytes, segment_bytes: 0 };
         if let Some(segments) = &self.segments {
-            segments.reserve(segment_bytes).map_err(|error| match error {
+            segments.reserve_in(segment_bytes, usable).map_err(|error| match error {
                 SegmentError::NoSpace { .. } => ReserveError::NoSpace { bytes: segment_bytes },
                 // The process is out of file descriptors.
                 transient if transient.is_transient() => ReserveError::Busy,

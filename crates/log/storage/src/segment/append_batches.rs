@@ -11,13 +11,14 @@ use highwater_types::{FilePosition, RaftIndex, Term, TimestampMs};
 
 use super::batch_scanner::BatchLocation;
 use super::damaged_segments::mark_damaged;
-use super::disk_space::{FreeSpace, no_space};
+use super::disk_space::no_space;
 use super::error::{Damage, SegmentError};
 use super::extent::Extent;
 use super::roll::{SEGMENT_OFFSETS_MAX, is_expired};
 use super::run_table::RunBatch;
 use super::segment_file::LOG;
 use super::segmented_log::{PublishedSegment, SegmentedLog, Writer};
+use crate::FreeSpace;
 use crate::disk::is_no_space;
 
 /// Maximum number of batches in one vectored write. Each batch has two parts, and the kernel accepts at most

@@ -6,6 +6,7 @@
 //!
 //! Invariant: `size ≤ allocated` for the active segment. A reservation succeeds only if it fits between the two.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use highwater_types::limits::{DISK_RESERVE_BYTES, SEGMENT_FIRST_ALLOCATION_BYTES};
@@ -13,6 +14,7 @@ use highwater_types::limits::{DISK_RESERVE_BYTES, SEGMENT_FIRST_ALLOCATION_BYTES
 use super::error::SegmentError;
 use super::segment_file::{LOG, Segment};
 use super::segmented_log::{PublishedSegment, SegmentedLog, Writer};
+use crate::FreeSpace;
 use crate::disk::{Disk, blocking_in_place, is_no_space};
 
 /// Minimum number of bytes to allocate for a new file, and minimum mapping length of the active segment.
@@ -27,15 +29,6 @@ pub(crate) struct Room {
     allocated: u64,
 }
 
-/// Part of the free disk space that an allocation is allowed to use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FreeSpace {
-    /// All free space except [`DISK_RESERVE_BYTES`]. Used for entries that can still be rejected.
-    AboveReserve,
-    /// All free space. Used for committed entries, which must be applied.
-    All,
-}
-
 impl SegmentedLog {
     /// Reserves another `bytes` bytes. Appends of that total size then succeed even if the disk fills up. Each
     /// append uses up part of the reservation. Call [`release`](Self::release) for bytes that will not be
@@ -44,6 +37,10 @@ impl SegmentedLog {
     /// Fails with [`SegmentError::NoSpace`], and reserves nothing, if this would leave less than
     /// [`DISK_RESERVE_BYTES`] of free space.
     pub fn reserve(&self, bytes: u64) -> Result<(), SegmentError> {
+        self.reserve_in(bytes, FreeSpace::AboveReserve)
+    }
+
+    pub(crate) fn reserve_in(&self, bytes: u64, usable: FreeSpace) -> Result<(), SegmentError> {
         if self.try_reserve(bytes) {
             return Ok(());
         }
@@ -53,8 +50,8 @@ impl SegmentedLog {
             while !self.try_reserve(bytes) {
                 let reserved = self.reserved_bytes() + bytes;
                 match self.active() {
-                    Some(active) => self.grow(&mut writer, &active, reserved, FreeSpace::AboveReserve)?,
-                    None => drop(self.start_segment(&mut writer, reserved, FreeSpace::AboveReserve)?),
+                    Some(active) => self.grow(&mut writer, &active, reserved, usable)?,
+                    None => drop(self.start_segment(&mut writer, reserved, usable)?),
                 }
                 self.update_room(&writer, 0);
             }
@@ -130,8 +127,9 @@ impl SegmentedLog {
             .allocated
             .saturating_mul(2)
             .clamp(FIRST_BYTES, writer.options.segment_bytes.max(FIRST_BYTES));
-        writer.allocated =
-            self.allocate(&active.segment, writer.allocated, needed, needed.max(doubled), usable)?;
+        // One partition must not take the reserve from all others, nor get space there for later records.
+        let wanted = if usable == FreeSpace::MostOfReserve { needed } else { needed.max(doubled) };
+        writer.allocated = self.allocate(&active.segment, writer.allocated, needed, wanted, usable)?;
         Ok(())
     }
 
@@ -168,27 +166,26 @@ impl SegmentedLog {
     }
 
     pub(super) fn check_free(&self, bytes: u64, usable: FreeSpace) -> Result<(), SegmentError> {
-        let free = self.disk.free_bytes();
-        let free = free.map_err(|source| SegmentError::io("measure the free space of", &self.dir, source))?;
-        let reserve = usable.reserve();
-        if free < bytes.saturating_add(reserve) {
-            return Err(SegmentError::NoSpace { needed: bytes, free, reserve });
-        }
-        Ok(())
+        check_free(&*self.disk, &self.dir, bytes, usable)
+    }
+}
+
+/// Checks that `bytes` more bytes fit on the disk, for a file at `path`.
+pub(crate) fn check_free(
+    disk: &dyn Disk,
+    path: &Path,
+    bytes: u64,
+    usable: FreeSpace,
+) -> Result<(), SegmentError> {
+    match usable.shortage(disk, bytes) {
+        Ok(None) => Ok(()),
+        Ok(Some(_)) => Err(no_space(disk, bytes, usable)),
+        Err(source) => Err(SegmentError::io("measure the free space of", path, source)),
     }
 }
 
 /// Creates the error to return if `needed` bytes do not fit on the disk.
 pub(super) fn no_space(disk: &dyn Disk, needed: u64, usable: FreeSpace) -> SegmentError {
     let free = disk.free_bytes().unwrap_or_default();
-    SegmentError::NoSpace { needed, free, reserve: usable.reserve() }
-}
-
-impl FreeSpace {
-    fn reserve(self) -> u64 {
-        match self {
-            Self::AboveReserve => DISK_RESERVE_BYTES,
-            Self::All => 0,
-        }
-    }
+    SegmentError::NoSpace { needed, free, reserve: usable.spared(DISK_RESERVE_BYTES) }
 }

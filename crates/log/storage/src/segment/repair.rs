@@ -25,12 +25,13 @@ use highwater_types::{Offset, RaftIndex, Term};
 
 use super::batch_scanner::{BatchLocation, BatchScanner};
 use super::byte_source::FileSource;
-use super::disk_space::{FreeSpace, no_space};
+use super::disk_space::no_space;
 use super::error::{Damage, SegmentError};
 use super::log_slices::IndexedBatch;
 use super::segment_file::{Durable, LOG, Segment, file_name, remove_file};
 use super::segment_view::SegmentView;
 use super::segmented_log::SegmentedLog;
+use crate::FreeSpace;
 use crate::disk::{DiskFile, blocking_in_place, is_no_space};
 
 /// Extension of the new file while it is incomplete.

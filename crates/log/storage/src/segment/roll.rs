@@ -20,12 +20,13 @@ use std::sync::Arc;
 use highwater_records::StampedBatch;
 use highwater_types::{TimestampMs, mutant};
 
-use super::disk_space::{FIRST_BYTES, FreeSpace};
+use super::disk_space::FIRST_BYTES;
 use super::error::SegmentError;
 use super::extent::Extent;
 use super::open::list;
 use super::segment_file::{Durable, LOG, Segment, parse_file_name};
 use super::segmented_log::{Published, PublishedSegment, SegmentOptions, SegmentedLog, Writer};
+use crate::FreeSpace;
 use crate::disk::blocking_in_place;
 
 /// Maximum number of offsets per segment. The index stores relative offsets in 32 bits.

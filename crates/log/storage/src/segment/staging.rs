@@ -17,13 +17,13 @@ use std::sync::Arc;
 use highwater_types::{FilePosition, Offset, RaftIndex, Term, mutant};
 
 use super::append_batches::{Append, io_slices, total_bytes};
-use super::disk_space::FreeSpace;
 use super::error::SegmentError;
 use super::roll::SEGMENT_OFFSETS_MAX;
 use super::segment_file::Segment;
 use super::segmented_log::{PublishedSegment, SegmentedLog, Writer};
 use super::sparse_index::Seek;
 use super::sync_segments::Durability;
+use crate::FreeSpace;
 
 /// The staged batches of a log, in order.
 #[derive(Default)]

@@ -7,7 +7,7 @@ use highwater_storage::directory::{
     DataDirectory, DirectoryError, JournalDirectory, JournalPlace, JournalProblem, Shutdown,
 };
 use highwater_storage::disk::{Disk, SimDisk};
-use highwater_storage::{Durability, Store};
+use highwater_storage::{Durability, Shortage, Store};
 
 use crate::data_directory::support::{Counter, FixedClock, options};
 use crate::support::{self, Seeded, group_options, partition, save_vote, small_journal, vote};
@@ -198,10 +198,10 @@ fn a_remount_of_the_journals_disk_counts_as_a_power_loss() {
 async fn a_full_journal_disk_is_noticed_apart_from_the_data_disk() {
     let machine = Machine::new(1);
     let store = machine.start(OUTSIDE);
-    assert!(!store.is_journal_disk_full());
+    assert_eq!(store.journal_shortage(), None);
     machine.journal.set_capacity(Some(machine.journal.owned_bytes()));
-    assert!(store.is_journal_disk_full());
-    assert!(!store.is_full(store.disk().free_bytes().unwrap()));
+    assert_eq!(store.journal_shortage(), Some(Shortage::Bytes));
+    assert_eq!(store.shortage(), None);
 }
 
 #[test]

@@ -85,6 +85,11 @@ impl SimDisk {
         self.state.lock().capacity = bytes;
     }
 
+    /// Limits the number of files. Creating another one fails with `StorageFull`. `None` removes the limit.
+    pub fn set_inodes_max(&self, files: Option<u64>) {
+        self.state.lock().inodes_max = files;
+    }
+
     /// Returns the total space used by all files, in bytes. This is what [`SimDisk::set_capacity`] limits.
     pub fn owned_bytes(&self) -> u64 {
         self.state.lock().owned_bytes()

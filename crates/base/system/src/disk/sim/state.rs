@@ -40,6 +40,8 @@ pub(super) struct State {
     pub(super) sync_delay_ms: Range<u64>,
     /// Maximum total space used by all files, in bytes.
     pub(super) capacity: Option<u64>,
+    /// Maximum number of files.
+    pub(super) inodes_max: Option<u64>,
     /// Current process id. Handles of earlier processes fail.
     pub(super) process: u64,
     /// Current boot id of the simulated machine.
@@ -66,6 +68,7 @@ impl State {
             write_hook: WriteHook::default(),
             sync_delay_ms: 0..0,
             capacity: None,
+            inodes_max: None,
             process: 0,
             boot: 0,
             mount: 0,
@@ -132,6 +135,10 @@ impl State {
             return UNLIMITED_FREE_BYTES;
         };
         capacity.saturating_sub(self.owned_bytes())
+    }
+
+    pub(super) fn free_inodes(&self) -> Option<u64> {
+        Some(self.inodes_max?.saturating_sub(self.names.named_files().len() as u64))
     }
 
     /// Returns the total space used by all files, in bytes. Includes open files without a name.

@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use highwater_types::disk_report;
 use highwater_types::dynamic_settings::{BALANCE_DEAD_NODE, BALANCE_DELAY, DISK_NEARLY_FULL};
-use highwater_types::limits::{DISK_RESERVE_BYTES, MOVES_AT_ONCE, MOVES_PER_COMMAND_MAX};
+use highwater_types::limits::{MOVES_AT_ONCE, MOVES_PER_COMMAND_MAX};
 use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex};
 
 use super::{BalancerMoves, BalancerPlan, DISK_MARGIN_PERCENT, DiskUse, NodeCondition, Observations, Obstacle};
@@ -47,8 +48,8 @@ impl Disks {
     fn fits(&self, node: NodeId, bytes: u64, percent: u64) -> bool {
         self.0.get(&node).is_some_and(|disk| {
             let after = DiskUse { used_bytes: disk.used_bytes + bytes, ..*disk };
-            let has_room = after.total_bytes == 0 || after.used_bytes + DISK_RESERVE_BYTES < after.total_bytes;
-            has_room && !after.is_full && !after.reaches(percent)
+            let free_bytes = after.total_bytes.saturating_sub(after.used_bytes);
+            !disk_report::is_full(after.total_bytes, free_bytes) && !after.is_full && !after.reaches(percent)
         })
     }
 

@@ -11,10 +11,11 @@ use std::sync::atomic::Ordering;
 use highwater_types::{Offset, TimestampMs};
 
 use super::{INDEX, LOG, Segment, TIME_INDEX};
+use crate::FreeSpace;
 use crate::disk::{DiskFile, is_no_space};
 use crate::segment::batch_scanner::{BatchLocation, BatchScanner};
 use crate::segment::byte_source::FileSource;
-use crate::segment::disk_space::{FreeSpace, no_space};
+use crate::segment::disk_space::no_space;
 use crate::segment::error::SegmentError;
 use crate::segment::extent::Extent;
 use crate::segment::index_entry::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES};
