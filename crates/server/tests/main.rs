@@ -28,6 +28,7 @@ mod delayed_messages;
 mod embedded;
 mod forwarding;
 mod full_disk_start;
+mod full_disks;
 mod group_consumer;
 mod group_session;
 mod group_stalls;

@@ -130,6 +130,11 @@ impl Leaders {
         self.full_disks.borrow().contains(&node)
     }
 
+    /// Returns the nodes whose disks were full when they last said so.
+    pub(crate) fn full_disks(&self) -> BTreeSet<NodeId> {
+        self.full_disks.borrow().clone()
+    }
+
     /// Returns a receiver that is notified when a disk becomes full or has space again.
     pub(crate) fn watch_disks(&self) -> watch::Receiver<BTreeSet<NodeId>> {
         self.full_disks.subscribe()
@@ -168,6 +173,7 @@ impl Leaders {
     /// Discards everything reported by a node that has left the cluster.
     pub(crate) fn forget(&self, node: NodeId) {
         self.reported.write().retain(|_, (_, leader)| *leader != node);
+        self.note_disk(node, false);
     }
 
     /// Publishes the partitions in `scope` that this node leads.

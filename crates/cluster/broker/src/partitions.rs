@@ -104,6 +104,11 @@ impl Partitions {
         self.stopping.is_cancelled()
     }
 
+    /// Returns whether the disk of any node is full.
+    pub fn is_any_disk_full(&self) -> bool {
+        !self.leaders.full_disks().is_empty()
+    }
+
     /// Streams the partitions that this node leads: first all of them, then each change.
     pub fn watch_led(&self) -> BoxStream<'static, LeadersUpdate> {
         self.leaders.watch_own()

@@ -9,7 +9,7 @@
 //! | [`supervise_partitions`] | members of the Raft groups led by this node |
 //! | [`balance_leaders`] | leadership transfers to other nodes |
 //! | [`wake_readers`] | long polls on leaders that have lost their quorum |
-//! | [`periodic_maintenance`] | retention and data removal; uses [`remove_deleted_topics`], [`remove_replicas`] and [`erase_journal`] |
+//! | [`periodic_maintenance`] | retention and data removal; uses [`move_log_starts`], [`remove_deleted_topics`], [`remove_replicas`] and [`erase_journal`] |
 //! | [`schedule_compaction`], [`cleaner`] | log compaction |
 //! | [`index_keys`] | the index of keyed partitions |
 //! | [`watch_disk`] | a full disk, and the space that is reserved for it |
@@ -33,6 +33,7 @@ mod drain_nodes;
 mod erase_journal;
 mod find_nodes;
 mod index_keys;
+mod move_log_starts;
 mod periodic_maintenance;
 mod raise_feature_level;
 mod reconcile_replicas;
@@ -202,7 +203,7 @@ impl Upkeep {
 
     fn maintenance(&self, checkpoints: Checkpoints) -> Maintenance {
         let (cluster, replicas) = (Arc::clone(&self.cluster), Arc::clone(&self.replicas));
-        Maintenance::new(cluster, replicas, Arc::clone(&self.clock), checkpoints)
+        Maintenance::new(cluster, Arc::clone(&self.leaders), replicas, Arc::clone(&self.clock), checkpoints)
     }
 
     /// Runs `task` until it finishes or the broker stops.

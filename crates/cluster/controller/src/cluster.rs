@@ -108,6 +108,9 @@ impl FeatureLevel {
     pub const MAP_POSITIONS: Self = Self(20);
     /// Rules for ranges of addresses, and the settings that say who a client is. Older nodes would reject them.
     pub const IDENTITIES: Self = Self(20);
+    /// Full followers delete records ahead of their log. Older leaders would not answer their question, and an older
+    /// build would forget that its log start is not committed.
+    pub const EARLY_LOG_START: Self = Self(21);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every
@@ -116,7 +119,7 @@ impl FeatureLevel {
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
     /// Newest level supported by this build. All older levels are supported as well. A released level never gains a
     /// feature, because released nodes claim to support it. `tests/released/feature-levels.txt` lists those levels.
-    pub const NEWEST: Self = Self::FOUNDERS_DURING_MOVE;
+    pub const NEWEST: Self = Self::EARLY_LOG_START;
 
     /// Returns true if this build supports the level.
     pub fn is_supported(self) -> bool {

@@ -48,6 +48,7 @@ impl Lane {
             | PeerRequest::Identify
             | PeerRequest::GetLogStatus
             | PeerRequest::GetCleanerStatus
+            | PeerRequest::GetLogStarts(_)
             | PeerRequest::SetVoteFloor(_) => Self::Control,
             PeerRequest::AppendEntries(_)
             | PeerRequest::Snapshot(_)

@@ -86,7 +86,7 @@ pub(crate) struct Request {
     /// Incarnation of the replica that the request is addressed to.
     #[prost(fixed64, tag = "8")]
     pub(crate) to_incarnation: u64,
-    #[prost(oneof = "RequestKind", tags = "3, 4, 5, 6, 7, 9, 10, 11, 12, 13, 14, 15")]
+    #[prost(oneof = "RequestKind", tags = "3, 4, 5, 6, 7, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub(crate) kind: Option<RequestKind>,
 }
 
@@ -116,6 +116,8 @@ pub(crate) enum RequestKind {
     FetchHistory(i64),
     #[prost(message, tag = "15")]
     GetCleanerStatus(()),
+    #[prost(int64, tag = "16")]
+    GetLogStarts(i64),
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -284,7 +286,7 @@ pub(crate) struct FetchBatches {
 /// `Identity`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Reply {
-    #[prost(oneof = "ReplyKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "ReplyKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub(crate) kind: Option<ReplyKind>,
 }
 
@@ -312,6 +314,16 @@ pub(crate) enum ReplyKind {
     History(History),
     #[prost(message, tag = "11")]
     CleanerStatus(CleanerStatus),
+    #[prost(message, tag = "12")]
+    LogStarts(LogStarts),
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct LogStarts {
+    #[prost(int64, tag = "1")]
+    pub(crate) committed: i64,
+    #[prost(int64, tag = "2")]
+    pub(crate) announced: i64,
 }
 
 /// The batches are the frame's payload.

@@ -4,40 +4,70 @@
 //! cannot reserve the space rejects the request, and the leader retries later. Without a reservation, the
 //! append itself could run out of space, which would stop the group's Raft core and then the node.
 //!
+//! If the leader sends a refused entry again and has not committed it meanwhile, the majority needs this follower. The entry
+//! may then take most of the disk's reserve, because no later entry could commit without it (R29).
+//!
 //! An entry's space in the segment stays reserved until the entry is applied or replaced, because this file holds its
 //! [`Reservation`] until then.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_storage::{Entry, LogId, Payload, RaftLog, Reservation, ReserveError};
+use highwater_storage::{FreeSpace, LogId, Payload, RaftLog, Reservation, ReserveError};
 use highwater_types::{RaftIndex, Term};
 use parking_lot::Mutex;
+
+use crate::message::AppendEntries;
 
 /// Disk space reserved for the entries of one group.
 #[derive(Default)]
 pub(crate) struct FollowerReservations {
     held: Mutex<BTreeMap<RaftIndex, (Term, Reservation)>>,
+    /// The last entry of the latest request with entries, if that was refused for lack of space. Never locked during I/O.
+    refused: Mutex<Option<RaftIndex>>,
 }
 
 impl FollowerReservations {
-    /// Reserves space for all `entries` that do not have a reservation yet.
+    /// Reserves space for all entries that do not have a reservation yet.
     ///
     /// # Errors
-    /// Returns an error if there is not enough space. Reservations made before the failure are kept, because
-    /// the leader will resend the same entries.
-    pub(crate) fn reserve(&self, log: &Arc<RaftLog>, entries: &[Entry]) -> Result<(), ReserveError> {
-        let applied = log.applied_id();
+    /// Returns an error, and reserves nothing, if there is not enough space. A reservation could keep the active segment
+    /// from being deleted.
+    pub(crate) fn reserve(&self, log: &Arc<RaftLog>, append: &AppendEntries) -> Result<(), ReserveError> {
+        let Some(last) = append.entries.last() else { return Ok(()) };
+        let (applied, refused) = (log.applied_id(), *self.refused.lock());
         let mut held = self.held.lock();
-        for entry in entries.iter().filter(|entry| Some(entry.id) > applied) {
-            let Payload::Batch(batch) = &entry.payload else { continue };
-            if held.get(&entry.id.index).is_some_and(|(term, _)| *term == entry.id.term) {
-                continue;
-            }
-            let reservation = log.reserve(batch.size_in_bytes())?;
-            held.insert(entry.id.index, (entry.id.term, reservation));
+        let mut batches = append
+            .entries
+            .iter()
+            .filter_map(|entry| {
+                let Payload::Batch(batch) = &entry.payload else { return None };
+                let is_held = held.get(&entry.id.index).is_some_and(|(term, _)| *term == entry.id.term);
+                (Some(entry.id) > applied && !is_held).then(|| (entry.id, batch.size_in_bytes()))
+            })
+            .peekable();
+        let is_needed = batches
+            .peek()
+            .is_some_and(|(first, _)| Some(first.index) <= refused && Some(*first) > append.committed);
+        let usable = match is_needed {
+            true if log.unconfirmed_start().is_some() => FreeSpace::AlmostAll,
+            true => FreeSpace::MostOfReserve,
+            false => FreeSpace::AboveReserve,
+        };
+        let reserved = batches.map(|(id, bytes)| Ok((id.index, (id.term, log.reserve_in(bytes, usable)?))));
+        let reserved = reserved.collect::<Result<Vec<_>, ReserveError>>();
+        match &reserved {
+            Ok(_) => *self.refused.lock() = None,
+            Err(ReserveError::NoSpace { .. }) => *self.refused.lock() = Some(last.id.index),
+            Err(_) => {}
         }
+        held.extend(reserved?);
         Ok(())
+    }
+
+    /// Returns whether the leader's next entries have found no room.
+    pub(crate) fn has_refused(&self) -> bool {
+        self.refused.lock().is_some()
     }
 
     /// Releases the journal space of stored entries. It would otherwise count twice until they are applied.
@@ -57,6 +87,7 @@ impl FollowerReservations {
         let mut held = self.held.lock();
         let after = held.split_off(&index.next());
         drop(std::mem::replace(&mut *held, after));
+        *self.refused.lock() = None;
     }
 
     /// Releases the reservations of all entries after `last`, because these entries have been truncated.

@@ -134,7 +134,7 @@ impl RaftGroup {
     }
 
     /// Sends a request that any incarnation of a replica answers.
-    async fn ask_any_incarnation(
+    pub(crate) async fn ask_any_incarnation(
         &self,
         node: NodeId,
         request: PeerRequest,

@@ -29,6 +29,7 @@ mod fitness;
 mod follower_acks;
 mod follower_fast_path;
 mod follower_reservations;
+mod full_followers;
 mod group_changes;
 mod history_transfer;
 mod in_sync_replicas;
@@ -70,7 +71,7 @@ pub use fitness::{DiskFault, Fitness, Link};
 pub use group_changes::{GroupChanges, Scope};
 pub use highwater_storage::history::{CleanerStatus, Cleanliness, HistoryChunk};
 pub use highwater_storage::{
-    Durability, Entry, LogId, Payload, RaftLogOptions, Reservation, ReserveError, Vote,
+    Durability, Entry, LogId, LogStarts, Payload, RaftLogOptions, Reservation, ReserveError, Vote,
 };
 pub use in_sync_replicas::MemberStatus;
 pub use liveness::{Ping, Pong};

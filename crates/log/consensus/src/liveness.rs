@@ -32,7 +32,7 @@
 
 mod pinger;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -132,6 +132,8 @@ pub(crate) struct Liveness {
     /// Number of those notifications.
     gain_count: AtomicU64,
     pub(crate) judge: RwLock<FitnessJudge>,
+    /// The nodes that have said that their disk is full, perhaps with this one.
+    pub(crate) full_disks: RwLock<BTreeSet<NodeId>>,
 }
 
 impl Liveness {
@@ -143,6 +145,7 @@ impl Liveness {
             peers: RwLock::default(),
             withheld_until: Mutex::default(),
             gained: watch::Sender::new(()),
+            full_disks: RwLock::default(),
             gain_count: AtomicU64::new(0),
             judge: RwLock::new(FitnessJudge::new(node)),
         }

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use highwater_storage::history::{CleanerStatus, HistoryChunk};
-use highwater_storage::{Entry, LogId, Vote};
+use highwater_storage::{Entry, LogId, LogStarts, Vote};
 use highwater_types::{Incarnation, NodeId, Offset, ProcessEpoch, RaftIndex};
 
 use crate::membership::MemberInfo;
@@ -62,6 +62,9 @@ pub enum PeerRequest {
     FetchHistory(Offset),
     /// Asks how far the receiver has compacted, and wakes its cleaner. Any incarnation answers.
     GetCleanerStatus,
+    /// Asks the leader where the log starts. Has the sender's unconfirmed start, or 0, which the leader then commits
+    /// (R29). Any incarnation answers. From feature level 21.
+    GetLogStarts(Offset),
 }
 
 /// Response to a [`PeerRequest`]. The variant matches the request, except for [`PeerReply::Identity`].
@@ -94,6 +97,8 @@ pub enum PeerReply {
     History(HistoryChunk),
     /// Response to [`PeerRequest::GetCleanerStatus`].
     CleanerStatus(CleanerStatus),
+    /// Response to [`PeerRequest::GetLogStarts`].
+    LogStarts(LogStarts),
 }
 
 /// A range of committed batches.

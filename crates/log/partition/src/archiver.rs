@@ -65,6 +65,12 @@ impl Partition {
         let term = self.inner.serving_status().ok()?.term;
         Some(Archiver { partition: self.clone(), term, options })
     }
+
+    /// Like [`Archiver::uploaded_end`], also on a leader that does not serve yet. That may know of fewer uploads.
+    pub fn uploaded_end(&self, options: ArchiverOptions) -> Option<Offset> {
+        let term = self.status().term;
+        Archiver { partition: self.clone(), term, options }.uploaded_end()
+    }
 }
 
 impl Archiver {

@@ -169,6 +169,16 @@ pub enum PartitionError {
         /// Number of bytes to append.
         bytes: u64,
     },
+    /// No majority of the replicas has room. Nothing was written.
+    #[error(
+        "no majority of the partition's replicas has space, because these nodes have a full disk: {}; nothing was \
+         written, free disk space and send it again",
+        nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
+    )]
+    FollowersFull {
+        /// The followers whose disks are full.
+        nodes: Vec<NodeId>,
+    },
     /// The disk failed before anything was written.
     #[error("the disk of the partition's leader failed and nothing was written: {reason}")]
     ReserveFailed {
@@ -335,7 +345,7 @@ impl PartitionError {
                 ErrorCode::OffsetMismatch
             }
             Self::Archive(error) => error.code(),
-            Self::NoSpace { .. } => ErrorCode::NoSpace,
+            Self::NoSpace { .. } | Self::FollowersFull { .. } => ErrorCode::NoSpace,
             Self::Busy { .. } | Self::NoRoomToGrow { .. } => ErrorCode::Throttled,
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
             Self::NotLeader { leader: None } | Self::CutOff => ErrorCode::LeaderNotAvailable,

@@ -239,13 +239,17 @@ impl<R: Replica> Partition<R> {
     }
 
     /// Advances the log start. The leader proposes a command, and every replica advances its log start when
-    /// it applies the command (R8).
-    pub(crate) async fn move_log_start(
+    /// it applies the command (R8). If the future is dropped or fails, the log start may still move.
+    ///
+    /// # Errors
+    /// The same as for [`Partition::append`].
+    pub async fn move_log_start(
         &self,
         offset: Offset,
         reason: LogStartReason,
         deadline: Instant,
     ) -> Result<(), PartitionError> {
+        self.inner.replica.announce_start(offset);
         let command = PartitionCommand::SetLogStart { offset, reason };
         match timeout_at(deadline, self.inner.propose(command)).await {
             Ok(outcome) => outcome,

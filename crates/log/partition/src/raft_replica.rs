@@ -12,7 +12,7 @@ use highwater_consensus::{
 use highwater_storage::Watermarks;
 
 use highwater_storage::segment::{LogSlices, SegmentError, SegmentInfo, SegmentedLog};
-use highwater_types::{Offset, Term, TimestampMs};
+use highwater_types::{NodeId, Offset, Term, TimestampMs};
 use tokio::sync::watch;
 
 use crate::error::PartitionError;
@@ -33,6 +33,14 @@ impl Replica for RaftGroup {
             ReserveError::Quarantined(reason) => NoRoom::Refused(PartitionError::Quarantined { reason }),
             ReserveError::Failed(reason) => NoRoom::Refused(PartitionError::ReserveFailed { reason }),
         })
+    }
+
+    fn blocking_full_disks(&self) -> Option<Vec<NodeId>> {
+        RaftGroup::blocking_full_disks(self)
+    }
+
+    fn announce_start(&self, offset: Offset) {
+        self.log().announce_start(offset);
     }
 
     async fn room_changed(&self) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 pub use highwater_consensus::{Proposal, RaftGroupStatus};
 use highwater_storage::Watermarks;
 use highwater_storage::segment::{LogSlices, SegmentInfo};
-use highwater_types::{Offset, Term, TimestampMs};
+use highwater_types::{NodeId, Offset, Term, TimestampMs};
 use tokio::sync::watch;
 
 use crate::error::PartitionError;
@@ -40,6 +40,14 @@ pub trait Replica: Send + Sync + 'static {
     /// # Errors
     /// Returns an error if there is no space.
     fn reserve(&self, bytes: usize) -> Result<Self::Reservation, NoRoom>;
+
+    /// Returns the followers whose disks are full, if no majority could store a batch without them.
+    fn blocking_full_disks(&self) -> Option<Vec<NodeId>> {
+        None
+    }
+
+    /// Lets full followers delete the records below `offset` before that is committed (R29).
+    fn announce_start(&self, _offset: Offset) {}
 
     /// Waits until space might be available again. Call this after [`NoRoom::Busy`]. Cancel-safe.
     fn room_changed(&self) -> impl Future<Output = ()> + Send;

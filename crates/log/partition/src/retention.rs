@@ -6,7 +6,6 @@ use highwater_storage::Watermarks;
 use highwater_storage::segment::SegmentInfo;
 use highwater_types::topic_config::CleanupPolicy;
 use highwater_types::{Offset, TimestampMs, TopicConfig};
-use tokio::time::Instant;
 
 use crate::command::LogStartReason;
 use crate::error::PartitionError;
@@ -18,27 +17,28 @@ use crate::replica::Replica;
 pub struct RetentionPass {
     /// Whether the last segment was closed because it was older than `segment.ms`.
     pub rolled: bool,
-    /// The new log start and the reason for moving it. `None` if it did not move.
-    pub moved: Option<(Offset, LogStartReason)>,
+    /// The start to which [`Partition::move_log_start`] should move the log, and the reason.
+    pub due: Option<(Offset, LogStartReason)>,
 }
 
 impl<R: Replica> Partition<R> {
-    /// Runs one retention pass. Closes the last segment if it is older than `segment.ms`. Then moves the log
-    /// start past all segments that can be deleted under `retention.ms` and `retention.bytes`. Does nothing if
-    /// this node is not serving the partition. Cancel-safe. Closing a segment can block on disk I/O.
+    /// Runs one retention pass. Closes the last segment if it is older than `segment.ms`. Then finds the
+    /// segments that can be deleted under `retention.ms` and `retention.bytes`. Does nothing unless this node leads the
+    /// partition. Closing a segment can block on disk I/O.
+    ///
+    /// A new leader need not serve yet, because its first entry can wait for full followers (R29).
     ///
     /// The log start does not pass `uploaded_end` (see [`crate::Archiver::uploaded_end`]). Later records that have expired
     /// become due for an upload instead.
     ///
     /// # Errors
-    /// Returns an error if the segment could not be closed or the log start could not be moved.
-    pub async fn enforce_retention(
+    /// Returns an error if the segment could not be closed.
+    pub fn check_retention(
         &self,
         now: TimestampMs,
         uploaded_end: Option<Offset>,
-        deadline: Instant,
     ) -> Result<RetentionPass, PartitionError> {
-        if self.inner.serving_status().is_err() {
+        if !matches!(self.inner.serving_status(), Ok(_) | Err(PartitionError::NotServing)) {
             return Ok(RetentionPass::default());
         }
         let replica = &self.inner.replica;
@@ -47,13 +47,13 @@ impl<R: Replica> Partition<R> {
         let expired = retained_from(&self.files(), watermarks, &self.config(), now);
         let held_back = |end: &Offset| uploaded_end.is_some_and(|uploaded| uploaded < *end);
         *self.inner.applied.archive.expired_end.lock() = expired.map(|(end, _)| end).filter(held_back);
-        let moved = expired
+        let due = expired
             .map(|(end, reason)| (end.min(uploaded_end.unwrap_or(end)), reason))
             .filter(|(end, _)| *end > watermarks.log_start());
-        if let Some((offset, reason)) = moved {
-            self.move_log_start(offset, reason, deadline).await?;
+        if let Some((offset, _)) = due {
+            replica.announce_start(offset);
         }
-        Ok(RetentionPass { rolled, moved })
+        Ok(RetentionPass { rolled, due })
     }
 
     /// Returns the offset below which the nodes need no records, once the bucket has them.

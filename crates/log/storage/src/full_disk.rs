@@ -1,10 +1,10 @@
 //! Decides whether something still fits on the disk, and when the disk counts as full. No other file does.
 //!
 //! ```text
-//! free:  0 ─────────── a third ─────────── DISK_RESERVE_BYTES ───────────▶
-//!        committed     entries that a      new records, and the files
-//!        entries, and  follower must take  that are made of records
-//!        checkpoints   for a commit
+//! free:  0 ─────────── 1/16 ─────────────── 1/3 ─────────────── DISK_RESERVE_BYTES ───────────▶
+//!        committed     entries before a     entries that a      new records, and the files
+//!        entries, and  deletion that has    follower must take  that are made of records
+//!        checkpoints   been carried out     for a commit
 //! ```
 //!
 //! Inodes have a reserve that is divided in the same way. The node needs both reserves to free space again (R3).
@@ -28,6 +28,9 @@ pub enum FreeSpace {
     AboveReserve,
     /// All but a third of the reserve. For entries that their leader has accepted, and cannot commit without this node.
     MostOfReserve,
+    /// All but a sixteenth of it. For such entries on a follower that has deleted records ahead of its log. It has just taken
+    /// the checkpoints for that, and the leader frees nothing until the entries are stored.
+    AlmostAll,
     /// All of it. For committed entries, which must be applied.
     All,
 }
@@ -59,6 +62,7 @@ impl FreeSpace {
         match self {
             Self::AboveReserve => reserve,
             Self::MostOfReserve => reserve / 3,
+            Self::AlmostAll => reserve / 16,
             Self::All => 0,
         }
     }

@@ -30,7 +30,7 @@ pub use entry::{Entry, LogId, Payload, Vote};
 pub use full_disk::{FreeSpace, Shortage};
 pub use highwater_system::disk;
 pub use raft_log::{
-    AppliedEntry, BuiltSnapshot, Durability, LogError, LostBatch, NewEntry, NewPayload, RaftLog,
+    AppliedEntry, BuiltSnapshot, Durability, LogError, LogStarts, LostBatch, NewEntry, NewPayload, RaftLog,
     RaftLogOptions, RaftLogSnapshot, Reservation, ReserveError, SnapshotError,
 };
 pub use segment::SegmentOptions;

@@ -22,6 +22,7 @@ mod apply;
 mod capture_checkpoint;
 mod checkpoint_section;
 mod direct_target;
+mod early_start;
 mod error;
 mod fsync_policy;
 mod install_snapshot;
@@ -49,6 +50,7 @@ use parking_lot::Mutex;
 pub use append_entries::{NewEntry, NewPayload};
 pub use apply::AppliedEntry;
 pub use checkpoint_section::{EntryMessage, LogIdMessage, RaftLogSection, SnapshotRecord, VoteMessage};
+pub use early_start::LogStarts;
 pub use error::LogError;
 pub use fsync_policy::Durability;
 pub use lost_batches::LostBatch;
@@ -66,6 +68,7 @@ pub(crate) use snapshot_file::{SnapshotFile, remove_unlisted};
 pub(crate) use tail::{JournaledEntry, Tail, TailEntry, offset_after};
 
 use self::apply::AppliedState;
+use self::early_start::EarlyStart;
 use crate::disk::{Disk, DiskMutex, DiskThreads};
 use crate::entry::{Entry, LogId, Vote};
 use crate::history::{FileName, Folder, History, HistoryManifest};
@@ -111,6 +114,7 @@ pub(crate) struct InitialState {
     pub(crate) tail: Tail,
     pub(crate) lost_batches: Vec<LostBatch>,
     pub(crate) log_start: Offset,
+    pub(crate) unconfirmed_start: Option<Offset>,
     pub(crate) state: Bytes,
     pub(crate) quarantine: Option<String>,
     pub(crate) identity: ReplicaIdentity,
@@ -143,6 +147,7 @@ impl InitialState {
             snapshots: RetainedSnapshots::default(),
             tail: Tail::new(RaftIndex::ZERO, Offset::ZERO),
             log_start: Offset::ZERO,
+            unconfirmed_start: None,
             state: Bytes::new(),
             quarantine: None,
             identity,
@@ -172,6 +177,7 @@ struct LogState {
     tail: Tail,
     lost_batches: Vec<LostBatch>,
     log_start: Offset,
+    early_start: EarlyStart,
     high_watermark: Offset,
     /// See [`RaftLog::hold_records`].
     held_from: Option<Offset>,
@@ -229,6 +235,7 @@ impl RaftLog {
                 tail: initial.tail,
                 lost_batches: initial.lost_batches,
                 log_start: initial.log_start,
+                early_start: EarlyStart::recovered(initial.unconfirmed_start),
                 held_from: None,
                 high_watermark: high_watermark.max(initial.log_start),
             }),
@@ -388,7 +395,11 @@ impl LogState {
 
     /// Returns the offset below which the segments are not needed: their records are deleted, or in the history (C1).
     fn purgeable_below(&self) -> Offset {
-        self.needed_from().max(self.durable_history_end)
+        let needed_from = self.needed_from();
+        self.early_start
+            .purge_limit()
+            .map_or(needed_from, |limit| limit.min(needed_from))
+            .max(self.durable_history_end)
     }
 
     fn needed_from(&self) -> Offset {

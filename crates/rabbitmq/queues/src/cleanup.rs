@@ -12,7 +12,8 @@ use highwater_gateway::calls::delete_records::delete_records;
 use highwater_gateway::forward::Origin;
 use highwater_proto::v1;
 use highwater_types::{Gather as _, Offset, PartitionId, TopicId, mutant};
-use tokio::time::{Instant, sleep};
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::QueueTopic;
 use crate::coordinator_calls::CoordinatorCalls;
@@ -24,6 +25,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// `LOOK_AFTER_MAX`.
 const LOOK_AFTER: Duration = Duration::from_secs(5);
 const LOOK_AFTER_MAX: Duration = Duration::from_secs(5 * 60);
+/// After this time, the next queue's look begins beside one that has not ended. Its partition may be unable to commit.
+const TURN: Duration = Duration::from_millis(50);
 
 /// Time after which an auto-delete queue that has lost its consumers is deleted, unless a client uses it. A client whose
 /// connection broke can declare and consume the queue again in this time. If a client cancels the last consumer, its channel
@@ -48,13 +51,26 @@ struct Seen {
     unused_since: Instant,
 }
 
+impl Seen {
+    /// While a disk is full, a queue with messages is not left alone for long, because it may have been emptied.
+    fn is_due(&self, now: Instant, is_urgent: bool) -> bool {
+        let is_overdue =
+            is_urgent && self.log.start < self.log.end && self.next_look + LOOK_AFTER <= now + self.pause;
+        self.next_look <= now || is_overdue
+    }
+}
+
 /// Maintains the queues until the future is dropped.
 pub(crate) async fn run(broker: Arc<Broker>, calls: CoordinatorCalls) {
     let (mut changes, mut led_changes) = (broker.queues().watch(), broker.partitions().watch_led());
     let (mut led, mut queues): (BTreeSet<PartitionId>, BTreeMap<TopicId, LedQueue>) = Default::default();
+    let (mut looks, mut looking) = (JoinSet::new(), BTreeSet::new());
     changes.mark_changed();
     loop {
         sleep(INTERVAL).await;
+        while let Some(ended) = looks.try_join_next() {
+            note(ended, &mut queues, &mut looking);
+        }
         let mut is_outdated = changes.borrow_and_update().has_changed();
         while let Some(update) = led_changes.next().now_or_never().flatten() {
             for (partition, _) in &update.left {
@@ -68,7 +84,6 @@ pub(crate) async fn run(broker: Arc<Broker>, calls: CoordinatorCalls) {
             // A Kafka share group with the name of a stream's topic must not delete what it has finished.
             let with_seen = found.filter(|found| !found.queue.is_stream()).map(|queue| {
                 // If a policy changes the expiry, the period without use starts again.
-                let expiry = |found: &QueueOnTopic| found.queue.properties.options.expires_ms;
                 let before = queues.remove(&queue.queue.topic);
                 let seen = before
                     .filter(|before| expiry(&before.queue) == expiry(&queue))
@@ -77,19 +92,42 @@ pub(crate) async fn run(broker: Arc<Broker>, calls: CoordinatorCalls) {
             });
             queues = with_seen.gather();
         }
-        let now = Instant::now();
-        for LedQueue { queue, seen } in queues.values_mut() {
-            if seen.as_ref().is_none_or(|seen| seen.next_look <= now) {
-                match look(&broker, &calls, queue, seen.take()).await {
-                    Ok(next) => *seen = Some(next),
-                    // The queue has no leader or coordinator at the moment. The next round tries again.
-                    Err(error) => {
-                        tracing::debug!(queue = %queue.queue.name, %error, "cannot look after the queue")
-                    }
-                }
+        let (now, is_urgent) = (Instant::now(), broker.partitions().is_any_disk_full());
+        let is_due = |led: &LedQueue| led.seen.as_ref().is_none_or(|seen| seen.is_due(now, is_urgent));
+        let due: Vec<TopicId> = queues.iter().filter(|(_, led)| is_due(led)).map(|(topic, _)| *topic).collect();
+        for topic in due {
+            let Some(led) = queues.get_mut(&topic).filter(|_| looking.insert(topic)) else { continue };
+            let (broker, calls, queue, before) =
+                (Arc::clone(&broker), calls.clone(), led.queue.clone(), led.seen.take());
+            looks.spawn(async move {
+                let seen = look(&broker, &calls, &queue, before).await;
+                (queue, seen)
+            });
+            if let Ok(Some(ended)) = timeout(TURN, looks.join_next()).await {
+                note(ended, &mut queues, &mut looking);
             }
         }
     }
+}
+
+/// Stores the result of a look, unless the queue has changed meanwhile.
+fn note(
+    ended: Result<(QueueOnTopic, Result<Seen, BrokerError>), JoinError>,
+    queues: &mut BTreeMap<TopicId, LedQueue>,
+    looking: &mut BTreeSet<TopicId>,
+) {
+    let (queue, seen) = ended.expect("a look does not panic, and is not aborted alone");
+    looking.remove(&queue.queue.topic);
+    // The queue has no leader or coordinator at the moment. The next round tries again.
+    let seen = seen
+        .inspect_err(|error| tracing::debug!(queue = %queue.queue.name, %error, "cannot look after the queue"));
+    if let Some(led) = queues.get_mut(&queue.queue.topic).filter(|led| expiry(&led.queue) == expiry(&queue)) {
+        led.seen = seen.ok();
+    }
+}
+
+fn expiry(found: &QueueOnTopic) -> Option<u64> {
+    found.queue.properties.options.expires_ms
 }
 
 async fn look(

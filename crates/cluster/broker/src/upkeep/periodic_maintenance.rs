@@ -6,24 +6,32 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_partition::{ArchiverOptions, Partition, PartitionError};
+use highwater_controller::FeatureLevel;
+use highwater_partition::{ArchiverOptions, LogStartReason, Partition};
 use highwater_types::dynamic_settings::{BACKUP_INTERVAL, DISK_NEARLY_FULL};
-use highwater_types::{Clock, Offset, PartitionId, RestorePointId, TimestampMs, limits};
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use highwater_types::{Clock, NodeId, Offset, PartitionId, RestorePointId, TimestampMs};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::Checkpoints;
 use super::erase_journal::JournalErasure;
+use super::move_log_starts::LogStartMoves;
 use super::remove_deleted_topics::remove_deleted_topics;
 use super::remove_replicas::ReplicaRemoval;
 use crate::cluster::Cluster;
+use crate::leaders::Leaders;
 use crate::replicas::LocalReplicas;
+
+/// Freeing a follower's disk takes a round of its leader and one or two of its own.
+const URGENT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Maintains the partitions on this node.
 pub(super) struct Maintenance {
     cluster: Arc<Cluster>,
+    leaders: Arc<Leaders>,
     replicas: Arc<LocalReplicas>,
     clock: Arc<dyn Clock>,
     checkpoints: Checkpoints,
+    moves: LogStartMoves,
     removal: ReplicaRemoval,
     erasure: JournalErasure,
     /// The log starts for which a checkpoint was taken. If a segment cannot be freed yet, this avoids another one in each
@@ -36,6 +44,7 @@ pub(super) struct Maintenance {
 impl Maintenance {
     pub(super) fn new(
         cluster: Arc<Cluster>,
+        leaders: Arc<Leaders>,
         replicas: Arc<LocalReplicas>,
         clock: Arc<dyn Clock>,
         checkpoints: Checkpoints,
@@ -45,6 +54,8 @@ impl Maintenance {
         let newest_point = cluster.image().backup().newest;
         Self {
             cluster,
+            leaders,
+            moves: LogStartMoves::default(),
             replicas,
             clock,
             checkpoints,
@@ -55,26 +66,40 @@ impl Maintenance {
         }
     }
 
-    /// Runs maintenance rounds at intervals of `every`.
+    /// Runs maintenance rounds at intervals of `every`, and more often while a disk waits for them.
     pub(super) async fn run(mut self, every: Duration) {
-        let mut ticks = interval(every);
+        let (mut ticks, mut full_disks) = (interval(every), self.leaders.watch_disks());
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut has_open_starts = false;
         loop {
-            ticks.tick().await;
+            let is_urgent = has_open_starts || !full_disks.borrow_and_update().is_empty();
+            tokio::select! {
+                _ = ticks.tick() => {}
+                () = sleep(URGENT_INTERVAL), if is_urgent => {}
+                _ = full_disks.changed(), if !is_urgent => {}
+            }
             self.run_round().await;
+            has_open_starts =
+                self.replicas.partitions().iter().any(|one| one.log().announced_start().is_some());
         }
     }
 
     async fn run_round(&mut self) {
-        let awaits_uploads = self.can_await_uploads().await;
-        let awaits_point = awaits_uploads && self.is_point_due();
+        let (image, full_disks) = (self.cluster.image(), self.leaders.full_disks());
+        let can_await_uploads = self.can_await_uploads().await;
+        let is_point_due = can_await_uploads && self.is_point_due();
         let is_backed_up = self.cluster.settings().is_backup_enabled();
         let options = ArchiverOptions { metadata_version: self.cluster.image().version(), is_backed_up };
         for partition in self.replicas.partitions() {
-            if !awaits_point && let Some(archiver) = partition.archiver(options) {
-                self.enforce_retention(&partition, awaits_uploads.then(|| archiver.uploaded_end()).flatten())
-                    .await;
-            }
+            let is_on =
+                |node: &NodeId| image.partition(partition.id()).is_some_and(|record| record.is_held_by(*node));
+            let awaits_uploads = can_await_uploads && !full_disks.iter().any(is_on);
+            let due = match awaits_uploads {
+                true if is_point_due => None,
+                true => self.check_retention(&partition, partition.uploaded_end(options)),
+                false => self.check_retention(&partition, None),
+            };
+            self.moves.commit(&partition, due);
             partition.forget_idle_producers();
             if let Err(error) = partition.log().roll_for_purge() {
                 tracing::warn!(partition = %partition.id(), %error, "a segment could not be sealed and will be tried again");
@@ -85,12 +110,30 @@ impl Maintenance {
                 (true, true) => partition.end_abandoned_hold(),
             }
         }
+        if image.has_level(FeatureLevel::EARLY_LOG_START) {
+            for (id, group) in self.replicas.groups().into_iter().filter(|(_, group)| group.needs_log_starts())
+            {
+                self.moves.follow(id, group);
+            }
+        }
+        self.moves.settle().await;
         if self.replicas.host().store().is_checkpoint_affordable().await || !self.has_room().await {
             self.free_segments().await;
         }
         remove_deleted_topics(&self.cluster, &self.replicas, self.expiry_time(), &mut self.erasure).await;
         self.removal.remove_moved_replicas(&mut self.erasure).await;
         self.erasure.erase_if_due().await;
+    }
+
+    fn check_retention(
+        &self,
+        partition: &Partition,
+        uploaded_end: Option<Offset>,
+    ) -> Option<(Offset, LogStartReason)> {
+        let pass = partition.check_retention(self.expiry_time(), uploaded_end).inspect_err(|error| {
+            tracing::warn!(partition = %partition.id(), %error, "retention failed and will be tried again");
+        });
+        pass.ok()?.due
     }
 
     async fn free_segments(&mut self) {
@@ -113,7 +156,7 @@ impl Maintenance {
         self.clock.trusted().unwrap_or(TimestampMs(0))
     }
 
-    /// Retention waits for the bucket only while the disk has room. Otherwise, expired records would stop the producers.
+    /// Retention waits for the bucket only while the disks have room. Otherwise, expired records would stop the producers.
     async fn can_await_uploads(&self) -> bool {
         self.replicas.archive().is_ok() && self.has_room().await
     }
@@ -134,28 +177,5 @@ impl Maintenance {
             && newest.is_some_and(|point| {
                 point.is_restorable && age(point) >= settings.duration_of_cluster(BACKUP_INTERVAL)
             })
-    }
-
-    async fn enforce_retention(&self, partition: &Partition, uploaded_end: Option<Offset>) {
-        let deadline = Instant::now() + Duration::from_millis(limits::ADMIN_TIMEOUT_MS);
-        match partition.enforce_retention(self.expiry_time(), uploaded_end, deadline).await {
-            Ok(pass) => {
-                if let Some((log_start, reason)) = pass.moved {
-                    tracing::info!(partition = %partition.id(), %log_start, ?reason, "retention moved the log start");
-                    warn_of_cut_transaction(partition, log_start);
-                }
-            }
-            Err(PartitionError::Stopped | PartitionError::NotLeader { .. }) => {}
-            Err(error) => {
-                tracing::warn!(partition = %partition.id(), %error, "retention failed and will be tried again");
-            }
-        }
-    }
-}
-
-/// Retention does not wait for a transaction, because one stuck producer could then fill the disk.
-fn warn_of_cut_transaction(partition: &Partition, log_start: Offset) {
-    if let Some(open) = partition.open_transactions().into_iter().find(|open| open.first_offset < log_start) {
-        tracing::warn!(partition = %partition.id(), producer = %open.producer, first_offset = %open.first_offset, %log_start, "retention deleted records that an open transaction still held back; raise the retention, or shorten the transactions");
     }
 }

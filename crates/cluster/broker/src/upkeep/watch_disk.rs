@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use highwater_storage::directory::{reserve, set_aside};
 use highwater_storage::disk::blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
 use crate::leaders::Leaders;
 use crate::replicas::LocalReplicas;
@@ -21,7 +21,7 @@ const REFILL_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) async fn watch_disk(leaders: Arc<Leaders>, replicas: Arc<LocalReplicas>) {
     let (store, node) = (replicas.host().store(), replicas.node());
     let Some(journal) = store.journal_options() else { return };
-    let mut refill_at = Instant::now();
+    let (mut refill_at, mut full_disks) = (Instant::now(), leaders.watch_disks());
     loop {
         let (disk, full) = replicas.measure_disks().await;
         let is_full = full.is_some();
@@ -46,7 +46,9 @@ pub(super) async fn watch_disk(leaders: Arc<Leaders>, replicas: Arc<LocalReplica
             look_at_data_aside(&replicas, is_full).await;
             refill_at = Instant::now() + REFILL_INTERVAL;
         }
-        sleep(LOOK_INTERVAL).await;
+        replicas.host().set_full_disks(full_disks.borrow_and_update().clone());
+        // Each moment in which this node's leaders do not know of a full follower lets more batches pile up.
+        let _ = timeout(LOOK_INTERVAL, full_disks.changed()).await;
     }
 }
 

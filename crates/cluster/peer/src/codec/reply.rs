@@ -1,7 +1,8 @@
 //! Encodes and decodes replies.
 
 use highwater_consensus::{
-    AppendReply, CleanerStatus, Cleanliness, HistoryChunk, LogStatus, MemberInfo, PeerReply, VoteReply,
+    AppendReply, CleanerStatus, Cleanliness, HistoryChunk, LogStarts, LogStatus, MemberInfo, PeerReply,
+    VoteReply,
 };
 use highwater_types::limits::PEER_REASON_BYTES_MAX;
 use highwater_types::{Incarnation, Offset};
@@ -58,6 +59,9 @@ pub(crate) fn reply_frame(correlation: Correlation, reply: &PeerReply) -> Result
             pass_percent: status.pass_percent,
             failure: status.failure.as_deref().map(shortened),
         }),
+        PeerReply::LogStarts(LogStarts { committed, announced }) => {
+            ReplyKind::LogStarts(wire::LogStarts { committed: committed.0, announced: announced.0 })
+        }
         PeerReply::Identity(identity) => ReplyKind::Identity(wire::MemberInfo {
             node_incarnation: identity.node_incarnation.0,
             replica_incarnation: identity.replica_incarnation.map(|incarnation| incarnation.0),
@@ -127,6 +131,9 @@ pub(crate) fn decode_reply(frame: &Arrived) -> Result<Result<Reply, String>, Pee
             pass_percent: status.pass_percent,
             failure: status.failure.as_deref().map(shortened),
         }),
+        ReplyKind::LogStarts(wire::LogStarts { committed, announced }) => {
+            PeerReply::LogStarts(LogStarts { committed: Offset(committed), announced: Offset(announced) })
+        }
         ReplyKind::Identity(identity) => PeerReply::Identity(MemberInfo {
             node_incarnation: Incarnation(identity.node_incarnation),
             replica_incarnation: identity.replica_incarnation.map(Incarnation),

@@ -71,6 +71,7 @@ pub(crate) fn encode_request(
         }),
         PeerRequest::FetchHistory(from) => RequestKind::FetchHistory(from.0),
         PeerRequest::GetCleanerStatus => RequestKind::GetCleanerStatus(()),
+        PeerRequest::GetLogStarts(unconfirmed) => RequestKind::GetLogStarts(unconfirmed.0),
         PeerRequest::Identify => RequestKind::Identify(wire::Identify {}),
         PeerRequest::GetLogStatus => RequestKind::GetLogStatus(wire::GetLogStatus {}),
         PeerRequest::SetVoteFloor(floor) => {
@@ -122,6 +123,7 @@ pub(crate) fn decode_request(frame: &Arrived) -> Result<Decoded, PeerError> {
         })),
         RequestKind::FetchHistory(from) => Body::Whole(PeerRequest::FetchHistory(Offset(from))),
         RequestKind::GetCleanerStatus(()) => Body::Whole(PeerRequest::GetCleanerStatus),
+        RequestKind::GetLogStarts(unconfirmed) => Body::Whole(PeerRequest::GetLogStarts(Offset(unconfirmed))),
         RequestKind::Identify(_) => Body::Whole(PeerRequest::Identify),
         RequestKind::GetLogStatus(_) => Body::Whole(PeerRequest::GetLogStatus),
         RequestKind::SetVoteFloor(message) => {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_consensus::{
     AppendEntries, AppendReply, CleanerStatus, Cleanliness, ClientPort, Entry, FetchBatches, Fitness,
-    HistoryChunk, LogId, LogStatus, MemberInfo, Payload, PeerReply, PeerRequest, Ping, Pong, Rejoin,
+    HistoryChunk, LogId, LogStarts, LogStatus, MemberInfo, Payload, PeerReply, PeerRequest, Ping, Pong, Rejoin,
     SnapshotTransfer, TransferLeader, Vitals, Vote, VoteReply, VoteRequest,
 };
 use highwater_records::{BatchBuilder, StampedBatch};
@@ -85,6 +85,7 @@ fn requests() -> Vec<PeerRequest> {
         PeerRequest::SetVoteFloor(Some(id(4))),
         PeerRequest::FetchHistory(Offset(0)),
         PeerRequest::GetCleanerStatus,
+        PeerRequest::GetLogStarts(Offset(5)),
         PeerRequest::FetchBatches(FetchBatches {
             from: RaftIndex(3),
             below: RaftIndex(u64::MAX),
@@ -100,6 +101,7 @@ fn replies() -> Vec<PeerReply> {
     vec![
         PeerReply::Batches(append().entries),
         PeerReply::Batches(Vec::new()),
+        PeerReply::LogStarts(LogStarts { committed: Offset(3), announced: Offset(8) }),
         PeerReply::History(HistoryChunk {
             batches: "batches".into(),
             next: Offset(9),

@@ -88,6 +88,10 @@ impl StateMachine {
     }
 
     fn publish_term(&self, term: Term) {
+        // A leader with such a start could show it to clients, and its successor a lower one (R29).
+        if self.log.unconfirmed_start().is_some() {
+            return;
+        }
         self.applied_term.send_if_modified(|current| {
             assert!(*current <= term, "group {} applies term {term} after {current}", self.log.id());
             std::mem::replace(current, term) != term

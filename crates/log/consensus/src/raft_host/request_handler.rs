@@ -91,6 +91,9 @@ impl RaftHost {
                 self.cleaner_wanted().notify_one();
                 Ok(PeerReply::CleanerStatus(group.log().history().status()))
             }
+            PeerRequest::GetLogStarts(unconfirmed) => {
+                Ok(PeerReply::LogStarts(group.tell_log_starts(unconfirmed).await?))
+            }
             PeerRequest::FetchBatches(wanted) => {
                 Ok(PeerReply::Batches(read_batches(group.log(), wanted).await?))
             }
@@ -111,6 +114,7 @@ fn check_addressee(group: &RaftGroup, to: Incarnation, request: &PeerRequest) ->
         | PeerRequest::Identify
         | PeerRequest::FetchBatches(_)
         | PeerRequest::FetchHistory(_)
+        | PeerRequest::GetLogStarts(_)
         | PeerRequest::GetCleanerStatus => Ok(()),
         PeerRequest::GetLogStatus | PeerRequest::SetVoteFloor(_) => group.shared.identity.check_incarnation(to),
         PeerRequest::Vote(_) | PeerRequest::PreVote(_) | PeerRequest::TransferLeader(_) => {
@@ -164,7 +168,7 @@ async fn receive_append(
     group.log().make_room(batches.map(|entry| entry.payload.size_bytes()).sum()).await;
     check_entries(group, &append)?;
     check_keeps_committed(group, &append)?;
-    group.shared.reservations.reserve(group.log(), &append.entries)?;
+    group.shared.reservations.reserve(group.log(), &append)?;
     let (term, committed) = (append.vote.term, append.committed);
     let [first, last] = [append.entries.first(), append.entries.last()].map(|entry| Some(entry?.id));
     let reply = group.append(append).await?;

@@ -253,7 +253,15 @@ impl<R: Replica> Appender<R> {
     /// Reserves log space for the request at the head of the queue. Returns `None` if the request was rejected,
     /// and `Break` if it has to wait for space.
     fn reserve_for_head(&mut self, bytes: usize) -> ControlFlow<(), Option<R::Reservation>> {
-        match self.partition.replica.reserve(bytes) {
+        let replica = &self.partition.replica;
+        // A marker is tiny, and readers wait for it.
+        let has_records =
+            self.waiting.front().is_some_and(|head| matches!(head.work, Work::Batch(..) | Work::Records(_)));
+        let reserved = match replica.blocking_full_disks().filter(|_| has_records) {
+            Some(nodes) => Err(NoRoom::Refused(PartitionError::FollowersFull { nodes })),
+            None => replica.reserve(bytes),
+        };
+        match reserved {
             Ok(reservation) => ControlFlow::Continue(Some(reservation)),
             Err(NoRoom::Busy) => {
                 self.waits_for_room = true;

@@ -25,7 +25,7 @@ async fn a_compacted_topic_rejects_records_without_a_key_and_keeps_all_others() 
 
     scenario.replica.roll();
     let later = TimestampMs(START.0 + 90_000);
-    let pass = scenario.partition.enforce_retention(later, None, in_a_minute()).await;
+    let pass = scenario.partition.check_retention(later, None);
     assert_eq!(pass, Ok(RetentionPass::default()));
     assert_eq!(scenario.partition.describe().watermarks.high_watermark(), Offset(2));
 }
@@ -36,8 +36,8 @@ async fn a_topic_that_is_compacted_and_deleted_has_retention() {
     scenario.append(keyed(&[Some("a")])).await.unwrap();
     scenario.replica.roll();
     let later = TimestampMs(START.0 + 90_000);
-    let pass = scenario.partition.enforce_retention(later, None, in_a_minute()).await.unwrap();
-    assert_eq!(pass.moved.map(|(offset, _)| offset), Some(Offset(1)));
+    let pass = scenario.partition.check_retention(later, None).unwrap();
+    assert_eq!(pass.due.map(|(offset, _)| offset), Some(Offset(1)));
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,8 +23,11 @@ async fn three_segments(settings: &[(&str, &str)]) -> Scenario {
 
 async fn enforce(scenario: &Scenario, after_ms: i64) -> RetentionPass {
     let now = TimestampMs(START.0 + after_ms);
-    let pass = scenario.partition.enforce_retention(now, None, in_a_minute());
-    pass.await.unwrap()
+    let pass = scenario.partition.check_retention(now, None).unwrap();
+    if let Some((offset, reason)) = pass.due {
+        scenario.partition.move_log_start(offset, reason, in_a_minute()).await.unwrap();
+    }
+    pass
 }
 
 #[tokio::test(start_paused = true)]
@@ -44,7 +47,7 @@ async fn time_retention_moves_the_log_start_to_the_end_of_the_last_expired_segme
     for (after_ms, expected) in cases {
         let pass = enforce(&scenario, after_ms).await;
         let expected = expected.map(|offset| (offset, LogStartReason::RetentionTime));
-        assert_eq!(pass.moved, expected, "after {after_ms} ms");
+        assert_eq!(pass.due, expected, "after {after_ms} ms");
     }
     let watermarks = scenario.partition.describe().watermarks;
     assert_eq!(watermarks.log_start(), Offset(6));
@@ -66,7 +69,7 @@ async fn size_retention_keeps_at_least_the_stated_bytes() {
         let scenario = three_segments(&[("retention.bytes", &retention_bytes)]).await;
         let pass = enforce(&scenario, 0).await;
         let expected = expected.map(|offset| (offset, LogStartReason::RetentionBytes));
-        assert_eq!(pass.moved, expected, "retention.bytes={retention_bytes}");
+        assert_eq!(pass.due, expected, "retention.bytes={retention_bytes}");
     }
 }
 
@@ -75,10 +78,10 @@ async fn a_segment_without_timestamps_goes_with_the_next_expired_one() {
     let scenario = Scenario::new(&[("retention.ms", "10000")]);
     scenario.append(batch_at(&[-1])).await.unwrap();
     scenario.replica.roll();
-    assert_eq!(enforce(&scenario, 90_000).await.moved, None);
+    assert_eq!(enforce(&scenario, 90_000).await.due, None);
     scenario.append(batch_at(&[START.0])).await.unwrap();
     scenario.replica.roll();
-    let moved = enforce(&scenario, 90_000).await.moved;
+    let moved = enforce(&scenario, 90_000).await.due;
     assert_eq!(moved, Some((Offset(2), LogStartReason::RetentionTime)));
 }
 
@@ -87,7 +90,7 @@ async fn a_segment_that_is_due_is_rolled() {
     let scenario = three_segments(&[("retention.ms", "-1")]).await;
     scenario.replica.expire_segment();
     let pass = enforce(&scenario, 0).await;
-    let rolled = RetentionPass { rolled: true, moved: None };
+    let rolled = RetentionPass { rolled: true, due: None };
     assert_eq!(pass, rolled);
 }
 

@@ -113,7 +113,7 @@ impl RaftLog {
         let StateMachine::Live(applier) = &applied.machine else { return Err(HistoryError::Outdated) };
         let lowest = applier.returnable_from().ok_or(HistoryError::Outdated)?;
         let mut state = self.state.lock();
-        if state.log_start != offsets.end || lowest >= offsets.end {
+        if state.log_start != offsets.end || lowest >= offsets.end || state.early_start.unconfirmed.is_some() {
             return Err(HistoryError::Outdated);
         }
         publish()?;
@@ -272,6 +272,7 @@ impl RaftLog {
         }
         if let Some(start) = log_start {
             state.log_start = state.log_start.max(start.min(state.high_watermark));
+            state.early_start.confirm(start);
         }
     }
 }

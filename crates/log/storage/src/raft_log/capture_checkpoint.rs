@@ -115,6 +115,7 @@ impl RaftLog {
             incarnation: state.identity.incarnation.map(|incarnation| incarnation.0),
             may_lack_acked_entries: state.identity.may_lack_acked_entries,
             history: manifest,
+            unconfirmed_start: state.early_start.unconfirmed.map(|start| start.0),
         };
         CapturedLog {
             section,

@@ -63,6 +63,9 @@ pub struct RaftLogSection {
     /// Absent unless the log has been compacted.
     #[prost(message, optional, tag = "17")]
     pub history: Option<HistoryManifest>,
+    /// A log start that the replica has raised early, and that may not be committed (R29). From feature level 21.
+    #[prost(int64, optional, tag = "18")]
+    pub unconfirmed_start: Option<i64>,
 }
 
 /// A retained snapshot and its file.

@@ -130,6 +130,9 @@ impl RaftLog {
             } else {
                 state.log_start = state.log_start.max(snapshot.log_start);
             }
+            if history.is_none() {
+                state.early_start.confirm(next_offset);
+            }
             state.tail.advance(last, next_offset);
             state.kept.clear();
             state.held_from = None;

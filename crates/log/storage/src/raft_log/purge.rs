@@ -134,10 +134,10 @@ impl RaftLog {
     }
 
     /// Called after a checkpoint has become durable. Removes the files that the checkpoint no longer
-    /// lists. `applied` is the last applied entry in the checkpoint.
+    /// lists. Takes the checkpoint's last applied entry and its log start.
     pub(crate) fn checkpointed(
         &self,
-        applied: Option<LogId>,
+        (applied, log_start): (Option<LogId>, Offset),
         snapshots: &CapturedSnapshots,
         history: CapturedHistory,
     ) -> Result<(), SegmentError> {
@@ -146,6 +146,7 @@ impl RaftLog {
             let known = state.checkpointed..=state.applied;
             assert!(known.contains(&applied), "group {} checkpoints {applied:?}, not in {known:?}", self.id);
             state.checkpointed = applied;
+            state.early_start.checkpointed(log_start);
             state.durable_history_end = state.durable_history_end.max(history.end);
             (state.snapshots.checkpointed(snapshots), state.purged)
         };

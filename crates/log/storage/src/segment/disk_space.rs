@@ -128,7 +128,8 @@ impl SegmentedLog {
             .saturating_mul(2)
             .clamp(FIRST_BYTES, writer.options.segment_bytes.max(FIRST_BYTES));
         // One partition must not take the reserve from all others, nor get space there for later records.
-        let wanted = if usable == FreeSpace::MostOfReserve { needed } else { needed.max(doubled) };
+        let is_last_room = matches!(usable, FreeSpace::MostOfReserve | FreeSpace::AlmostAll);
+        let wanted = if is_last_room { needed } else { needed.max(doubled) };
         writer.allocated = self.allocate(&active.segment, writer.allocated, needed, wanted, usable)?;
         Ok(())
     }

@@ -100,6 +100,7 @@ impl RaftLogReplay {
             snapshots,
             tail,
             log_start: self.log_start,
+            unconfirmed_start: self.unconfirmed_start.filter(|start| *start <= self.log_start),
             state: self.state,
             quarantine,
             identity: self.identity,

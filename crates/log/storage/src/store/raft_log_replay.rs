@@ -37,6 +37,7 @@ pub(super) struct RaftLogReplay {
     pub(super) segments: Option<SegmentManifest>,
     pub(super) history: HistoryManifest,
     pub(super) log_start: Offset,
+    pub(super) unconfirmed_start: Option<Offset>,
     pub(super) state: Bytes,
     pub(super) replay_from_lsn: u64,
     /// Description of any corruption outside the log's segments, found by this recovery or an earlier one.
@@ -65,6 +66,7 @@ impl RaftLogReplay {
             segments: options.segments.map(|_| SegmentManifest::empty(Offset::ZERO)),
             history: HistoryManifest::default(),
             log_start: Offset::ZERO,
+            unconfirmed_start: None,
             state: Bytes::new(),
             replay_from_lsn: 0,
             broken: None,
@@ -100,6 +102,7 @@ impl RaftLogReplay {
             segments: section.segments.clone(),
             history: section.history.clone().unwrap_or_default(),
             log_start: Offset(if mutant!(LogStartForgotten) { 0 } else { section.log_start }),
+            unconfirmed_start: section.unconfirmed_start.map(Offset),
             state: section.state.clone(),
             replay_from_lsn: section.replay_from_lsn,
             broken: section.broken.clone().filter(|reason| reason != HAS_STAND_INS),

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use highwater_types::{RaftGroupId, mutant};
+use highwater_types::{Offset, RaftGroupId, mutant};
 use tokio::time::Instant;
 
 use super::{Store, StoreError};
@@ -132,7 +132,8 @@ impl Store {
         let marks: Vec<_> = captured
             .iter()
             .map(|log| {
-                (log.section.applied.map(Into::into), log.work.mark(), log.snapshots.clone(), log.history)
+                let reached = (log.section.applied.map(Into::into), Offset(log.section.log_start));
+                (reached, log.work.mark(), log.snapshots.clone(), log.history)
             })
             .collect();
         let durable_lsn = sync_journal(journal).await?;
@@ -158,8 +159,8 @@ impl Store {
             checkpoints.sequence = checkpoint.sequence;
             checkpoints.replay_from_lsn = replay_from.lsn;
             checkpoints.note_cost(began, written_bytes);
-            for (log, (applied, mark, snapshots, history)) in groups.iter().zip(marks) {
-                log.checkpointed(applied, &snapshots, history).map_err(Arc::new)?;
+            for (log, (reached, mark, snapshots, history)) in groups.iter().zip(marks) {
+                log.checkpointed(reached, &snapshots, history).map_err(Arc::new)?;
                 if let (Some(segments), Some(mark)) = (log.segments(), mark) {
                     segments.delete_detached(mark).map_err(Arc::new)?;
                 }
