@@ -10,7 +10,7 @@ use highwater_types::{NodeId, ProcessEpoch, RaftGroupId, Term};
 
 use crate::error::ConsensusError;
 use crate::incarnation_generator::IncarnationGenerator;
-use crate::unsafe_recovery::{save_vote, summarize_log};
+use crate::unsafe_recovery::{TERMS_SKIPPED, save_vote, summarize_log};
 
 /// Puts all replicas of a node in doubt (R20). The changes are durable on return. Safe to repeat.
 ///
@@ -30,7 +30,7 @@ pub async fn put_in_doubt(store: &Arc<Store>, node: NodeId, epoch: ProcessEpoch)
         }
         log.doubt_acked_entries();
         // Older snapshots may have forgotten this term's election, and could elect another leader in it.
-        save_vote(&log, Vote { term: Term(vote.term.0 + 1), node, committed: false }).await?;
+        save_vote(&log, Vote { term: Term(vote.term.0 + TERMS_SKIPPED), node, committed: false }).await?;
     }
     store.checkpoint().await?;
     Ok(())

@@ -1,9 +1,9 @@
 //! Lets a group continue from one replica after the group has permanently lost a majority of its voters. Works
-//! offline, on a stopped node's log.
+//! on the log of a stopped replica.
 //!
-//! This breaks Raft's rules and is safe only if the lost replicas never communicate with the group again. This
-//! file does not enforce their isolation, but the recovered cluster does: it gets a new cluster id, and its
-//! nodes reject nodes with the old one.
+//! This breaks Raft's rules and is safe only if the other replicas never form a majority again. This file does not
+//! enforce that. A recovered cluster gets a new cluster id, and its nodes reject nodes with the old one. For a single
+//! partition, see `survivors.rs`.
 //!
 //! The resulting log is valid. It looks as if this replica had been elected in a term higher than all known
 //! ones, and had crashed after appending a membership entry with itself as the only voter.
@@ -24,6 +24,10 @@ use crate::error::ConsensusError;
 use crate::membership::{self, MemberInfo};
 use crate::message::Member;
 use crate::openraft_adapter::append_request_size::READ_BYTES_MAX;
+
+/// Lost replicas may have reached later terms than any that is left. If a new leader used one of them again, a client
+/// would take its records for those that it has read before.
+pub(crate) const TERMS_SKIPPED: u64 = 10_000;
 
 /// Summary of a stopped replica's log.
 #[derive(Debug, Clone, Default)]
@@ -49,6 +53,11 @@ pub struct LogSummary {
 /// # Errors
 /// Returns an error if the log cannot be read.
 pub fn summarize_log(log: &RaftLog) -> Result<LogSummary, ConsensusError> {
+    read_log(log).map(|(summary, _)| summary)
+}
+
+/// Like [`summarize_log`], with the newest membership. Blocks on disk I/O.
+pub(crate) fn read_log(log: &RaftLog) -> Result<(LogSummary, Membership<u64, MemberInfo>), ConsensusError> {
     let (applied, in_force) = log.applied();
     let (_, last) = log.bounds();
     let mut summary = LogSummary {
@@ -71,16 +80,17 @@ pub fn summarize_log(log: &RaftLog) -> Result<LogSummary, ConsensusError> {
             }
         }
     }
-    if let Some(Payload::Membership(encoded)) = membership {
-        let decoded = membership::decode(&encoded).map_err(failed)?;
-        let voters: BTreeSet<u64> = decoded.voter_ids().gather();
-        for (node, info) in decoded.nodes() {
-            let member = Member { node: NodeId(*node), incarnation: info.node_incarnation };
-            let set = if voters.contains(node) { &mut summary.voters } else { &mut summary.learners };
-            set.insert(member);
-        }
+    let membership = match membership {
+        Some(Payload::Membership(encoded)) => membership::decode(&encoded).map_err(failed)?,
+        _ => Membership::default(),
+    };
+    let voters: BTreeSet<u64> = membership.voter_ids().gather();
+    for (node, info) in membership.nodes() {
+        let member = Member { node: NodeId(*node), incarnation: info.node_incarnation };
+        let set = if voters.contains(node) { &mut summary.voters } else { &mut summary.learners };
+        set.insert(member);
     }
-    Ok(summary)
+    Ok((summary, membership))
 }
 
 /// Makes `member`, the owner of this log, the only voter of the group, and then appends `commands`. At the next
@@ -96,11 +106,12 @@ pub async fn make_sole_voter(
     if let Some(reason) = log.quarantine() {
         return Err(ConsensusError::Quarantined { reason: reason.to_owned() });
     }
-    let summary = summarize_log(log)?;
+    let reader = Arc::clone(log);
+    let summary = log.reading(move || summarize_log(&reader)).await?;
     let Some(last) = summary.last else {
         return Err(ConsensusError::Failed { reason: "the group has no log here".to_owned() });
     };
-    let term = Term(summary.term.0 + 1);
+    let term = Term(summary.term.0 + TERMS_SKIPPED);
     save_vote(log, Vote { term, node: member.node, committed: true }).await?;
 
     let info = MemberInfo { node_incarnation: member.incarnation, replica_incarnation: log.incarnation() };
@@ -119,6 +130,7 @@ pub async fn make_sole_voter(
     let (appended, append) = oneshot::channel();
     log.append(entries, move |result| drop(appended.send(result)))?;
     durable(append).await?;
+    assert_eq!(log.bounds().1, Some(end), "group {} was written to during its recovery", log.id());
     Ok(end)
 }
 

@@ -42,7 +42,8 @@ async fn the_survivor_of_three_has_every_record_that_needed_its_ack_and_accepts_
         }
         let after = summarize_log(&log).unwrap();
         assert_eq!(after.voters, [cluster.member(survivor)].into(), "seed {seed}");
-        assert!(after.term > before.term && after.last > before.last, "seed {seed}: {after:?}");
+        assert!(after.last > before.last, "seed {seed}: {after:?}");
+        assert!(after.term.0 > before.term.0 + 1000, "seed {seed}: the lost two may have elected many leaders");
         store.close().await.unwrap();
         drop((log, store));
 
