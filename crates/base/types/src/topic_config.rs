@@ -25,6 +25,10 @@ pub use setting::{ConfigEntry, ConfigSource, Setting, SettingType};
 pub use settings_table::{DELETION_PROTECTION, FILE_DELETE_DELAY, KEYED, REMOTE_STORAGE_ENABLE, SETTINGS};
 pub use suggestion::nearest;
 
+/// Said to whoever gives a topic two replicas. Kafka goes on writing with one of two, so people expect that here too.
+pub const TWO_REPLICAS_WARNING: &str = "with two replicas, each record needs both, so one stopped node halts the \
+                                        topic's writes and reads; three replicas go on without one";
+
 /// Settings that a topic overrides, as a map from name to value. All other settings have their defaults.
 pub type ConfigOverrides = BTreeMap<String, String>;
 

@@ -19,6 +19,7 @@ use highwater_controller::{
 };
 use highwater_types::limits::{PARTITIONS_PER_TOPIC_MAX, PARTITIONS_READY_WAIT_MS};
 use highwater_types::topic_config::CleanupPolicy;
+use highwater_types::topic_config::TWO_REPLICAS_WARNING;
 use highwater_types::{Clock, ErrorCode, NodeId, PartitionIndex, Random, TopicId, TopicName};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -124,6 +125,10 @@ impl Topics {
         }
         let AddedPartitions { metadata_version, pending } = self.wait_until_ready(topic, answer_by).await?;
         self.warn_of_expiring_keys(topic);
+        if let Some(topic) = self.cluster.image().topic(topic).filter(|_| replication_factor == 2 && !internal)
+        {
+            tracing::warn!(topic = %topic.name, "{TWO_REPLICAS_WARNING}");
+        }
         Ok(CreatedTopic { id: Some(topic), partitions, replication_factor, metadata_version, pending })
     }
 

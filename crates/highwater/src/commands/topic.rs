@@ -94,3 +94,9 @@ fn warn_of_expiring_keys(configs: &[(String, String)]) {
         );
     }
 }
+
+pub(crate) fn warn_of_two_replicas(topic: &str, replication_factor: u32) {
+    if replication_factor == 2 {
+        say(&format!("warning: topic {topic}: {}", highwater_types::topic_config::TWO_REPLICAS_WARNING));
+    }
+}

@@ -44,6 +44,9 @@ pub(crate) struct PlanArgs {
 
 pub(super) async fn run(args: PlanArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let file = args.file.clone();
+    if let Some(ReplicationFactor { topic, factor }) = &args.replication_factor {
+        crate::commands::topic::warn_of_two_replicas(topic, *factor);
+    }
     let plan = Plan::from(client.admin().plan_reassignment(args.into_goal()).await?);
     if let Some(file) = &file {
         plan_file::write(&plan, file)?;

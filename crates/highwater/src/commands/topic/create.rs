@@ -9,7 +9,7 @@ use highwater_client::{Client, v1};
 use highwater_types::ErrorCode;
 use serde_json::json;
 
-use super::{pending_note, warn_of_expiring_keys};
+use super::{pending_note, warn_of_expiring_keys, warn_of_two_replicas};
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
@@ -51,6 +51,7 @@ pub(super) async fn run(args: CreateArgs, client: &Client, format: OutputFormat)
         }
         created => created?,
     };
+    warn_of_two_replicas(&args.name, created.replication_factor);
     if format == OutputFormat::Json {
         return print_json(&json!({
             "name": args.name,

@@ -85,6 +85,7 @@ fn staying_queue<'a>(topic: &str, objects: &Objects, current: &'a Current) -> Op
 }
 
 fn create(mut change: Change, wanted: &Topic) -> Change {
+    crate::commands::topic::warn_of_two_replicas(&change.name, wanted.replicas.unwrap_or(0));
     change.compare("partitions", None, wanted.partitions.map(|count| count.to_string()));
     change.compare("replicas", None, wanted.replicas.map(|count| count.to_string()));
     for (name, value) in &wanted.config {
