@@ -7,6 +7,8 @@ pub const SUCCESS: i32 = 0;
 pub const FAILURE: i32 = 1;
 /// The command line is invalid. Nothing was done.
 pub const USAGE: i32 = 2;
+/// The node has found a bug in its replication or its log (`EX_SOFTWARE`). The next start recovers from the durable data.
+pub const BROKEN_INVARIANT: i32 = 70;
 /// The node no longer belongs to its cluster (`EX_NOPERM`), because it was removed or its data directory was
 /// replaced. Restarting it does not help, but it can join again with an empty data directory.
 pub const NODE_REMOVED: i32 = 77;

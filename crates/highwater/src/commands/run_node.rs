@@ -5,6 +5,8 @@
 //! also stops when its standard input is closed, which happens when the parent process exits. After a disk
 //! failure, the process exits with a dedicated exit code.
 
+mod broken_invariant;
+
 use std::convert::Infallible;
 use std::io;
 
@@ -42,6 +44,7 @@ pub(crate) async fn run(
     announce: impl FnOnce(&Node) -> Result<(), CliError>,
     while_serving: impl AsyncFnOnce(&Node) -> Infallible,
 ) -> Result<(), CliError> {
+    broken_invariant::exit_on_panic_in(&broken_invariant::REPLICATION);
     let mut stop = StopSignals::new(stop_on).map_err(CliError::Start)?;
     let node = tokio::select! {
         started = start => started.map_err(start_failed)?,
