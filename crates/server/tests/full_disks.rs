@@ -116,6 +116,13 @@ impl Stage {
         }
     }
 
+    /// Leaves room for checkpoints, but for no record.
+    fn take_what_is_freed(&self, ids: &[u8]) {
+        for disk in ids.iter().map(|id| self.cluster.disk(*id)) {
+            disk.set_capacity(Some(disk.owned_bytes() + 8 * MIB));
+        }
+    }
+
     /// Writes until the cluster stores nothing more, and returns the error. Behind a majority with room, the others fall
     /// behind by less than the retention keeps.
     async fn fill(&self) -> Option<String> {
@@ -151,7 +158,11 @@ impl Stage {
                 // A node looks ever more rarely at a queue that does not change.
                 sleep(Duration::from_secs(400)).await;
                 let request = v1::PurgeQueueRequest { name: topic, ..Default::default() };
-                once_led(async || Queues::new(self.node().channel()).purge_queue(request.clone()).await).await;
+                let purge = async || Queues::new(self.node().channel()).purge_queue(request.clone()).await;
+                once_led(purge).await;
+                // A message whose write has timed out arrives once the followers have room for it.
+                sleep(FREED_WITHIN / 3).await;
+                once_led(purge).await;
             }
         }
     }
@@ -263,8 +274,7 @@ async fn a_deletion_that_only_followers_have_carried_out_outlasts_their_leader_a
     tokio::select! {
         () = stage.apply_remedy() => panic!("the followers had room for the entries before the deletion"),
         () = eventually("a follower has deleted records", async || {
-            // What the node frees, the other program takes.
-            stage.shrink(&[2, 3], Cause::OtherProgram);
+            stage.take_what_is_freed(&[2, 3]);
             stage.cluster.segment_bytes(2) < LEFT_BYTES_MAX
         }) => {}
     }
@@ -272,7 +282,11 @@ async fn a_deletion_that_only_followers_have_carried_out_outlasts_their_leader_a
     stage.cluster.disks.iter().for_each(|disk| disk.set_capacity(None));
     stage.restart(2).await;
     stage.restart(3).await;
-    assert_eq!(bounds(&mut stage.nodes[&2].log(), EVENTS, 0).await.map(|(start, _)| start), Ok(62));
+    eventually("one of the two serves", async || {
+        let bounds = bounds(&mut stage.nodes[&2].log(), EVENTS, 0).await;
+        bounds.inspect(|(start, _)| assert_eq!(*start, 62)).is_ok()
+    })
+    .await;
 
     stage.nodes.insert(1, stage.cluster.start_node(1).await);
     stage.lead_on_first_node(EVENTS).await;
@@ -297,7 +311,7 @@ async fn partitions_that_cannot_commit_do_not_delay_the_retention_of_another() {
     sleep(Duration::from_secs(1)).await;
     stage.apply_remedy().await;
     while bounds(&mut stage.node().log(), EVENTS, 0).await.expect("it is led").0 == 0 {
-        stage.shrink(&[2, 3], Cause::OtherProgram);
+        stage.take_what_is_freed(&[2, 3]);
         wait.pause().await.expect("in time");
     }
 }

@@ -13,7 +13,7 @@
 //! ├── time            a recent time that the nodes agreed on
 //! ├── reserve         disk space that is kept for the next start
 //! ├── journal/        write-ahead journal shared by all Raft groups
-//! ├── checkpoint/     state of all Raft groups as of the last checkpoint
+//! ├── checkpoint/     state of all Raft groups as of the last checkpoint; inodes that are kept like the reserve
 //! ├── topics/         segments and indexes, by topic id and partition
 //! └── quarantine/     markers for files that caused a SIGBUS, and data of earlier incarnations
 //! ```

@@ -10,7 +10,7 @@
 //! Inodes have a reserve that is divided in the same way. The node needs both reserves to free space again (R3).
 
 use std::io;
-use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use highwater_types::limits::{BATCH_BYTES_MAX, DISK_RESERVE_BYTES};
 
@@ -19,6 +19,10 @@ use crate::disk::Disk;
 
 /// A checkpoint needs an inode for each snapshot that it writes, so one for each partition that it lets the node shorten.
 pub(crate) const INODE_RESERVE: u64 = 384;
+
+/// A disk on which no reservation has failed for this long needs to free only a part of its size to count as free again.
+const REFUSAL_LASTS: Duration = Duration::from_secs(10);
+const SMALL_DISK_DIVISOR: u64 = 8;
 
 /// The part of the disk's free space that a write may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -73,20 +77,23 @@ impl Store {
     /// Blocks on disk I/O.
     ///
     /// It is full while only its reserve is left. After a failed reservation, it stays full until another journal file and
-    /// the largest batch fit too, so that it does not go back and forth with each deleted segment.
+    /// the largest batch fit too, so that it does not go back and forth with each deleted segment. A small disk may
+    /// never have that much room.
     pub fn shortage(&self) -> Option<Shortage> {
-        let (disk, lacks_room) = (&*self.services.disk, &self.services.lacks_room);
-        let ample_bytes =
+        let (disk, refused_at) = (&*self.services.disk, *self.services.refused_at.lock());
+        let Some(refused_at) = refused_at else { return FreeSpace::AboveReserve.shortage(disk, 1).ok()? };
+        let mut ample_bytes =
             self.journal_options().map_or(0, |journal| journal.file_bytes) + BATCH_BYTES_MAX as u64;
-        let Some(shortage) = FreeSpace::AboveReserve.shortage(disk, ample_bytes).ok()? else {
-            // A full journal disk may set the flag again at once, which says nothing about this disk.
-            lacks_room.store(false, Ordering::Relaxed);
-            return None;
-        };
-        match lacks_room.load(Ordering::Relaxed) {
-            true => Some(shortage),
-            false => FreeSpace::AboveReserve.shortage(disk, 1).ok()?,
+        if refused_at.elapsed() > REFUSAL_LASTS {
+            let usable_bytes = disk.total_bytes().ok()?.saturating_sub(DISK_RESERVE_BYTES);
+            ample_bytes = ample_bytes.min(usable_bytes / SMALL_DISK_DIVISOR).max(1);
         }
+        let shortage = FreeSpace::AboveReserve.shortage(disk, ample_bytes).ok()?;
+        if shortage.is_none() {
+            // A full journal disk may refuse again at once, which says nothing about this disk.
+            *self.services.refused_at.lock() = None;
+        }
+        shortage
     }
 
     /// Like [`Store::shortage`], if the journal has a disk of its own. That is full if no further journal file fits.

@@ -40,7 +40,6 @@ mod tail;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -85,8 +84,8 @@ pub(crate) struct Services {
     pub(crate) journal_directory: PathBuf,
     /// The node's journal. Not set until recovery is complete, and never set in a read-only store.
     pub(crate) journal: Arc<OnceLock<Journal>>,
-    /// Set when a reservation fails for lack of space. Cleared once the disk has enough free space again.
-    pub(crate) lacks_room: Arc<AtomicBool>,
+    /// When a reservation last failed for lack of space. Cleared once the disk has enough free space again.
+    pub(crate) refused_at: Arc<Mutex<Option<tokio::time::Instant>>>,
 }
 
 /// Initial state of a log, either recovered or empty.

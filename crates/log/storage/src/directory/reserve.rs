@@ -1,7 +1,7 @@
 //! Keeps disk space from other programs, so that the node can start and take checkpoints after they have filled the disk.
 //!
 //! The space is allocated to a file whose length stays 0, so a copy of the data directory does not grow by it. The node's own
-//! producers never fill the disk: they stop at [`DISK_RESERVE_BYTES`](highwater_types::limits::DISK_RESERVE_BYTES).
+//! producers never fill the disk: they stop at [`DISK_RESERVE_BYTES`].
 //!
 //! In the data directory, empty files keep inodes in the same way.
 //!
@@ -9,6 +9,8 @@
 
 use std::io;
 use std::path::Path;
+
+use highwater_types::limits::DISK_RESERVE_BYTES;
 
 use super::layout::{EXTRA_RESERVE, INODE_RESERVE, RESERVE};
 use crate::disk::Disk;
@@ -73,7 +75,9 @@ pub fn release_if_short(disk: &dyn Disk, journal: &JournalOptions) -> io::Result
 
 /// Keeps up to `bytes` in addition to the reserve, if the disk can spare them. Returns how many it has kept.
 pub(crate) fn fill_extra(disk: &dyn Disk, bytes: u64, journal: &JournalOptions) -> io::Result<u64> {
-    let bytes = bytes.min(disk.free_bytes()? / DISK_DIVISOR) / journal.file_bytes * journal.file_bytes;
+    // On a full disk, this would otherwise hold on to what a deletion has freed.
+    let spare_bytes = disk.free_bytes()?.saturating_sub(DISK_RESERVE_BYTES) / DISK_DIVISOR;
+    let bytes = bytes.min(spare_bytes) / journal.file_bytes * journal.file_bytes;
     if bytes > 0 {
         allocate(disk, EXTRA_RESERVE, bytes)?;
     }

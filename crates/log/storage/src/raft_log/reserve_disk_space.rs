@@ -2,7 +2,6 @@
 //! (R3). Running out of space during an append would stop the Raft group.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use super::RaftLog;
 use crate::FreeSpace;
@@ -78,7 +77,7 @@ impl RaftLog {
     pub fn reserve_in(self: &Arc<Self>, bytes: usize, usable: FreeSpace) -> Result<Reservation, ReserveError> {
         let reserved = self.reserve_room(bytes, usable);
         if matches!(reserved, Err(ReserveError::NoSpace { .. })) {
-            self.services.lacks_room.store(true, Ordering::Relaxed);
+            *self.services.refused_at.lock() = Some(tokio::time::Instant::now());
         }
         reserved
     }

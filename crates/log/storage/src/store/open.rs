@@ -199,7 +199,7 @@ fn services_without_journal(disk: Arc<dyn Disk>) -> Services {
         disk,
         journal_directory: PathBuf::from(layout::JOURNAL),
         journal: Arc::default(),
-        lacks_room: Arc::default(),
+        refused_at: Arc::default(),
     }
 }
 
