@@ -100,6 +100,7 @@ mod stale_metadata;
 mod stalled_disk;
 mod strangers;
 mod streams;
+mod survivors;
 mod take_leases;
 mod topic_restores;
 mod topics;

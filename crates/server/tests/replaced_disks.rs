@@ -12,7 +12,7 @@ use crate::support::simulated::Simulated;
 use crate::support::simulated_cluster::SimulatedCluster;
 use crate::support::{append_at, bounds, once_led, until_healthy_at};
 
-async fn status(node: &Simulated) -> v1::GetClusterStatusResponse {
+pub(crate) async fn status(node: &Simulated) -> v1::GetClusterStatusResponse {
     let status = node.admin().get_cluster_status(v1::GetClusterStatusRequest::default()).await;
     status.expect("a status").into_inner()
 }
@@ -22,22 +22,26 @@ async fn may_stop(node: &Simulated, node_id: u64) -> bool {
     described.is_ok_and(|described| described.into_inner().stop_check.is_some_and(|check| check.may_stop))
 }
 
-async fn lead_on(node: &Simulated, topic: &str, partition: u32, to_node_id: u64) {
+pub(crate) async fn lead_on(node: &Simulated, topic: &str, partition: u32, to_node_id: u64) {
     let transfer =
         v1::TransferLeaderRequest { topic: topic.to_owned(), partition, to_node_id, ..Default::default() };
     once_led(async || node.admin().transfer_leader(transfer.clone()).await).await;
 }
 
-async fn lose_disk(cluster: &SimulatedCluster, id: u8, node: Simulated) {
+pub(crate) async fn lose_disk(cluster: &SimulatedCluster, id: u8, node: Simulated) {
     node.kill(cluster.disk(id)).await;
     cluster.disk(id).copy_from(&SimDisk::new(u64::from(id) + 100));
 }
 
-/// Gives the operator's consent, and starts the node with its empty disk.
-async fn replace(cluster: &SimulatedCluster, id: u8, through: &Simulated) -> Simulated {
+pub(crate) async fn consent_to_replace(id: u8, through: &Simulated) {
     let consent = v1::ReplaceNodeRequest { node_id: id.into(), ..Default::default() };
     eventually("the consent is stored", async || through.admin().replace_node(consent.clone()).await.is_ok())
         .await;
+}
+
+/// Gives the operator's consent, and starts the node with its empty disk.
+pub(crate) async fn replace(cluster: &SimulatedCluster, id: u8, through: &Simulated) -> Simulated {
+    consent_to_replace(id, through).await;
     cluster.start_node(id).await
 }
 

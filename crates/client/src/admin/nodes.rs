@@ -11,9 +11,10 @@ use highwater_proto::v1::{
     CancelReassignmentsResponse, ConfigEntry, DescribeClusterSettingsRequest, DescribeNodeRequest,
     DescribeNodeResponse, GetClusterStatusRequest, GetClusterStatusResponse, ListReassignmentsRequest,
     ListReassignmentsResponse, PlanReassignmentRequest, PlanReassignmentResponse, PrepareStopRequest,
-    PrepareStopResponse, RemoveNodeRequest, RemoveNodeResponse, ReplaceNodeRequest, ReplaceNodeResponse,
-    SetNodeModeRequest, SetNodeModeResponse, TransferLeaderRequest, TransferLeaderResponse,
-    UnpinPartitionsRequest, UnpinPartitionsResponse, plan_reassignment_request,
+    PrepareStopResponse, RecoverPartitionRequest, RecoverPartitionResponse, RemoveNodeRequest,
+    RemoveNodeResponse, ReplaceNodeRequest, ReplaceNodeResponse, SetNodeModeRequest, SetNodeModeResponse,
+    TransferLeaderRequest, TransferLeaderResponse, UnpinPartitionsRequest, UnpinPartitionsResponse,
+    plan_reassignment_request,
 };
 use highwater_types::NodeId;
 use tonic::{Response, Status};
@@ -58,6 +59,11 @@ impl Admin {
     repeatable!(
         /// Makes a replica the preferred leader of its partition. Returns once the replica leads the partition.
         transfer_leader, TransferLeaderRequest, TransferLeaderResponse
+    );
+    repeatable!(
+        /// Finds the replica from which a partition without a majority can continue, and continues from it if the request
+        /// accepts its end.
+        recover_partition, RecoverPartitionRequest, RecoverPartitionResponse
     );
     repeatable!(
         /// Starts all replica moves in a plan, or none of them. [`Admin::list_reassignments`] reports the

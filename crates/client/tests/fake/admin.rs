@@ -199,6 +199,13 @@ impl AdminService for FakeNode {
         not_here()
     }
 
+    async fn recover_partition(
+        &self,
+        _: Request<v1::RecoverPartitionRequest>,
+    ) -> Answer<v1::RecoverPartitionResponse> {
+        not_here()
+    }
+
     async fn plan_reassignment(&self, _: Request<PlanReassignmentRequest>) -> Answer<PlanReassignmentResponse> {
         not_here()
     }

@@ -20,6 +20,7 @@ mod partition_problems;
 mod prepare_stop;
 mod presence;
 mod reassignments;
+mod recover_partition;
 mod remove_node;
 mod replace_node;
 mod stop_check;
@@ -53,6 +54,7 @@ use presence::Presence;
 pub use reassignments::{
     PlannedMove, PlannedReassignment, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress,
 };
+pub use recover_partition::Recovery;
 pub use remove_node::RemoveNode;
 pub use stop_check::StopCheck;
 

@@ -181,7 +181,9 @@ impl Broker {
     fn start_self_care(&self) -> JoinHandle<()> {
         let (admin, stopping) = (Arc::clone(&self.admin), self.stopping.clone());
         tokio::spawn(async move {
-            stopping.run_until_cancelled(async { tokio::join!(admin.balance(), admin.heal_replicas()) }).await;
+            let care =
+                async { tokio::join!(admin.balance(), admin.heal_replicas(), admin.continue_from_survivors()) };
+            stopping.run_until_cancelled(care).await;
         })
     }
 

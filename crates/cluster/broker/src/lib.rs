@@ -53,8 +53,8 @@ mod upkeep;
 pub use admin::{
     Admin, Balancing, CatchUp, ClusterStatus, LogDirectory, MetadataQuorum, MetadataReplica, MovingPartition,
     NodeDescription, NodeProgress, NodeStatus, PartitionProblem, PlannedMove, PlannedReassignment,
-    PreferredElection, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaSize,
-    ReplicationMetrics, StopCheck, StopProgress, StuckPartition, TopicMetrics,
+    PreferredElection, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, Recovery, RemoveNode,
+    ReplicaSize, ReplicationMetrics, StopCheck, StopProgress, StuckPartition, TopicMetrics,
 };
 pub use backups::{
     BackupStatus, Backups, BucketReport, PointChoice, PointKind, RequestedPoint, RestoreMode, RestoreTopic,
@@ -70,7 +70,7 @@ pub use groups::{
     CommitOffsets, ConsumerGroups, FetchedOffset, GroupDescription, GroupRange, GroupSummary, Heartbeat,
     NewOffset, OffsetReader, QueueMetrics, ShareGroupDescription, ShareProgress,
 };
-pub use highwater_consensus::NodeFault;
+pub use highwater_consensus::{NodeFault, Survivor};
 pub use highwater_controller::{
     AccessRecords, ChangedDefaults, NodeMode, RestoreTime, SettingsRecords, SettingsScope,
 };

@@ -10,6 +10,7 @@
 //!   partition is merely missing from the metadata, its data is kept.
 //! - A task claims a replica before it starts or retires it, so the two never happen concurrently ([`slot`]).
 
+mod continue_from_survivor;
 mod damage;
 mod disk_use;
 mod end_quarantine;

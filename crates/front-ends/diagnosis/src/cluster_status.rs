@@ -18,6 +18,9 @@ pub struct PartitionProblem {
     pub reason: String,
     /// Whether too many of its replicas were on lost disks.
     pub is_lost: bool,
+    /// Whether the replicas that are left are no majority, but it can continue from one of them.
+    #[serde(default)]
+    pub has_survivor: bool,
 }
 
 /// What the cluster moves by itself.
@@ -123,6 +126,7 @@ impl From<Option<v1::PartitionProblems>> for PartitionSet {
             node_ids: problem.node_ids,
             reason: problem.reason,
             is_lost: problem.is_lost,
+            has_survivor: problem.has_survivor,
         };
         Self { count: problems.count, partitions: problems.partitions.into_iter().map(partition).collect() }
     }

@@ -22,7 +22,7 @@ use serde::de::value::{self, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
 use crate::Backup;
-use crate::cluster_status::{ClusterStatus, PartitionSet};
+use crate::cluster_status::{ClusterStatus, PartitionProblem, PartitionSet};
 use crate::node::{NodeMode, NodeView};
 
 /// Free disk space below which a notice is shown, in percent.
@@ -189,29 +189,44 @@ pub(crate) fn notices(status: &ClusterStatus) -> Vec<Finding> {
     found
 }
 
-/// Returns a finding about the partitions that are lost, and one about the others without a leader.
+/// Returns up to three findings about the partitions without a leader: those that are lost, those that can continue from
+/// one replica, and those that wait for their nodes.
 fn unavailable(status: &ClusterStatus) -> impl Iterator<Item = Finding> {
-    let (lost, waiting): (Vec<_>, Vec<_>) =
-        status.unavailable.partitions.iter().cloned().partition(|partition| partition.is_lost);
-    // Partitions that are not listed are taken to be like those that are.
-    let lost_count = if waiting.is_empty() && !lost.is_empty() {
-        status.unavailable.count
-    } else {
-        u32::try_from(lost.len()).unwrap_or(u32::MAX)
+    let PartitionSet { count, partitions } = &status.unavailable;
+    let set_of = |is_in: fn(&PartitionProblem) -> bool| {
+        let partitions: Vec<_> = partitions.iter().filter(|partition| is_in(partition)).cloned().collect();
+        PartitionSet { count: u32::try_from(partitions.len()).unwrap_or(u32::MAX), partitions }
     };
-    let lost = PartitionSet { count: lost_count, partitions: lost };
-    let waiting =
-        PartitionSet { count: status.unavailable.count.saturating_sub(lost_count), partitions: waiting };
+    let mut lost = set_of(|partition| partition.is_lost && !partition.has_survivor);
+    let mut surviving = set_of(|partition| partition.has_survivor);
+    let mut waiting = set_of(|partition| !partition.is_lost && !partition.has_survivor);
+    // Partitions that are not listed are taken to be like the most hopeful of those that are.
+    let unlisted = count.saturating_sub(lost.count + surviving.count + waiting.count);
+    match (waiting.count, surviving.count, lost.count) {
+        (0, 1.., _) => surviving.count += unlisted,
+        (0, 0, 1..) => lost.count += unlisted,
+        _ => waiting.count += unlisted,
+    }
     let kind = FindingKind::PartitionsUnavailable;
     let advice_if_lost = |first: &str| {
         let reason = &lost.partitions[0].reason;
         format!("{first}: {reason}. It will never have a leader again: delete its topic, and create it anew")
     };
+    let advice_if_surviving = |first: &str| {
+        format!(
+            "{first}: {}. If this stays, continue from a replica that is left: `highwater partition recover {first}` \
+             says what is at risk, and asks",
+            surviving.partitions[0].reason
+        )
+    };
     let advice_if_waiting =
         |first: &str| format!("{}: `highwater partition describe {first}`", when_led_again(status, &waiting));
+    let no_majority =
+        ["has lost its majority and is unavailable", "have lost their majority and are unavailable"];
     let no_leader = ["has no leader and is unavailable", "have no leader and are unavailable"];
     let findings = [
         partition_finding(&lost, kind, ["is lost", "are lost"], advice_if_lost),
+        partition_finding(&surviving, kind, no_majority, advice_if_surviving),
         partition_finding(&waiting, kind, no_leader, advice_if_waiting),
     ];
     findings.into_iter().flatten()
@@ -393,8 +408,9 @@ fn full_disk(node: &NodeView) -> Option<Finding> {
         "the disk of node {id} has only its reserve of {} left: the node rejects records",
         bytes(DISK_RESERVE_BYTES)
     );
-    let next = "other nodes lead its partitions where they can; free some space, or shorten a topic's \
-                retention with `highwater topic alter`, and it continues by itself"
+    let next = "other nodes lead its partitions where they can; free some space, shorten a topic's retention with \
+                `highwater topic alter`, use `highwater topic delete-records`, or delete a topic or empty a queue, and \
+                it continues by itself"
         .to_owned();
     Some(node_finding(FindingKind::DiskFull, node, message, next))
 }

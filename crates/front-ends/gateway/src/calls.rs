@@ -16,6 +16,7 @@ pub mod produce;
 pub mod produce_stream;
 pub mod push_limit;
 pub mod read;
+mod recover_partition;
 pub mod start_offset;
 pub mod stream_warnings;
 pub mod subscribe;

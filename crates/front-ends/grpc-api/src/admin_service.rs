@@ -354,6 +354,13 @@ impl AdminService for Api {
         Ok(Response::new(v1::TransferLeaderResponse { metadata_version }))
     }
 
+    async fn recover_partition(
+        &self,
+        request: Request<v1::RecoverPartitionRequest>,
+    ) -> Result<Response<v1::RecoverPartitionResponse>, Status> {
+        self.session(&request).recover_partition(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
     async fn plan_reassignment(
         &self,
         request: Request<v1::PlanReassignmentRequest>,

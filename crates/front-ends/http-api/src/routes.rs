@@ -81,6 +81,7 @@ pub(crate) static ROUTES: &[Route] = &[
     route("GET", "/v1/topics/{topic}/partitions/{partition}/compaction", "DescribeCompaction", Query),
     route("POST", "/v1/topics/{topic}/partitions/{partition}/compaction", "CompactPartition", Query),
     route("PUT", "/v1/topics/{topic}/partitions/{partition}/leader", "TransferLeader", Json),
+    route("POST", "/v1/topics/{topic}/partitions/{partition}/recover", "RecoverPartition", Json),
     route("GET", "/v1/topics/{topic}/records", "ReadRecords", Query).by(own!(records::read -> RecordPage)),
     route("POST", "/v1/topics/{topic}/records", "WriteRecords", Json)
         .by(own!(records::write -> WriteRecordsResponse)),

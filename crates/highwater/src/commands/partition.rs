@@ -1,6 +1,7 @@
-//! `highwater partition`: shows a partition and transfers its leadership.
+//! `highwater partition`: shows a partition, transfers its leadership, or recovers it.
 
 mod describe;
+mod recover;
 mod transfer;
 
 use clap::Subcommand;
@@ -27,6 +28,15 @@ pub(crate) enum PartitionCommand {
         #[arg(long, value_name = "NODE")]
         to: u64,
     },
+    /// Continue from the best replica that is left, after a majority was on replaced disks or is damaged
+    Recover {
+        /// The partition in the form TOPIC-N, such as orders-0
+        #[arg(value_name = "TOPIC-N")]
+        partition: PartitionName,
+        /// Do not ask for confirmation, even if acknowledged records may be lost
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 pub(crate) async fn run(
@@ -37,5 +47,6 @@ pub(crate) async fn run(
     match command {
         PartitionCommand::Describe { partition } => describe::run(&partition, client, format).await,
         PartitionCommand::Transfer { partition, to } => transfer::run(&partition, to, client, format).await,
+        PartitionCommand::Recover { partition, yes } => recover::run(&partition, yes, client, format).await,
     }
 }

@@ -151,7 +151,7 @@ impl RaftGroup {
 
     /// Refuses another leader of a term that this replica has led (R23). A restarted core has forgotten its victory, so
     /// it would accept that leader and try to replace a committed vote.
-    fn check_sole_leader(&self, leader: Vote) -> Result<(), RefusedRequest> {
+    pub(crate) fn check_sole_leader(&self, leader: Vote) -> Result<(), RefusedRequest> {
         let led = Vote { node: self.shared.node, committed: true, ..leader };
         if self.log().vote() != Some(led) || self.shared.status.borrow().is_leader {
             return Ok(());

@@ -8,10 +8,11 @@ use highwater_storage::disk::blocking;
 use highwater_storage::history::{CleanerStatus, Contents, HistoryChunk, HistoryCopy, HistoryError};
 use highwater_storage::segment::DamagedSegment;
 use highwater_storage::{RaftLog, RaftLogSnapshot};
-use highwater_types::{Incarnation, NodeId, Offset};
+use highwater_types::{NodeId, Offset};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
+use crate::rejoin_as_new_member::ANY_INCARNATION;
 use crate::run_to_end::run_to_end;
 use crate::{
     ConsensusError, Member, PeerReply, PeerRequest, RaftGroup, RaftHost, RefusedRequest, RepairError,
@@ -140,7 +141,7 @@ impl RaftGroup {
         request: PeerRequest,
         deadline: Duration,
     ) -> Result<PeerReply, String> {
-        let any = Member { node, incarnation: Incarnation(0) };
+        let any = Member { node, incarnation: ANY_INCARNATION };
         self.shared.transport.call(any, self.id(), request, deadline).await.map_err(|error| error.to_string())
     }
 }

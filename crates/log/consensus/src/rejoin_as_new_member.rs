@@ -43,7 +43,7 @@ pub(crate) const REJOIN_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_LASTS: Duration = Duration::from_secs(2);
 const _: () = assert!(REJOIN_INTERVAL.as_millis() < REQUEST_LASTS.as_millis(), "a request is repeated in time");
 /// Placeholder that matches any incarnation of the receiver.
-const ANY_INCARNATION: Incarnation = Incarnation(0);
+pub(crate) const ANY_INCARNATION: Incarnation = Incarnation(0);
 
 /// Rejoin requests received from other replicas of the group.
 pub(crate) struct RejoinRequests {
@@ -223,7 +223,9 @@ impl RaftHost {
     pub async fn reset_group(&self, id: RaftGroupId, options: RaftLogOptions) -> Result<(), ConsensusError> {
         self.stop_group(id).await;
         let own = self.store().group(id).and_then(|log| log.incarnation());
-        self.store().reset_group(id, options, self.incarnations().next(own)).await?;
+        let incarnation = self.incarnations().next(own);
+        assert!(Some(incarnation) > own, "group {id} would go back from incarnation {own:?} to {incarnation}");
+        self.store().reset_group(id, options, incarnation).await?;
         Ok(())
     }
 }

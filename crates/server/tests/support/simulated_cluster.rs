@@ -43,6 +43,11 @@ impl SimulatedCluster {
 
     /// Starts a node with the disk and the addresses of its id.
     pub(crate) async fn start_node(&self, id: u8) -> Simulated {
+        self.start_node_on(id, self.disk(id)).await
+    }
+
+    /// Like [`Self::start_node`], also for a further node.
+    pub(crate) async fn start_node_on(&self, id: u8, disk: &SimDisk) -> Simulated {
         let own = |first: SocketAddr| SocketAddr::new(machine(id), first.port());
         let change = |first: NodeConfig| NodeConfig {
             node: NodeId(id.into()),
@@ -51,7 +56,7 @@ impl SimulatedCluster {
             seeds: if id == 1 { Vec::new() } else { vec![first.grpc.to_string()] },
             ..(self.change)(first.clone())
         };
-        let (disk, clock) = (self.disk(id), Arc::new(Running(self.began)));
+        let clock = Arc::new(Running(self.began));
         let network = self.network.seen_from(machine(id));
         Box::pin(Simulated::start_on(network, disk, Arc::clone(&self.random), clock, change)).await
     }

@@ -1564,9 +1564,12 @@ pub struct PartitionProblem {
     /// Human-readable description of the problem.
     #[prost(string, tag = "6")]
     pub reason: ::prost::alloc::string::String,
-    /// Whether the partition will never have a leader again, because too many of its replicas were on lost disks.
+    /// Whether the partition will never elect a leader again, because too many of its replicas were on lost disks.
     #[prost(bool, tag = "7")]
     pub is_lost: bool,
+    /// Whether the replicas that are left are no majority, but RecoverPartition can continue from one of them.
+    #[prost(bool, tag = "8")]
+    pub has_survivor: bool,
 }
 /// Mode and state of a node.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1864,6 +1867,45 @@ pub struct TransferLeaderRequest {
 pub struct TransferLeaderResponse {
     /// Metadata version that includes the new preferred leader.
     #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+}
+/// A partition that cannot elect a leader.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoverPartitionRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Expected id of the topic. Not checked if empty.
+    #[prost(string, tag = "2")]
+    pub topic_id: ::prost::alloc::string::String,
+    /// Partition index, starting at 0.
+    #[prost(uint32, tag = "3")]
+    pub partition: u32,
+    /// The consent: `end_offset` of an earlier response. If the survivor ends elsewhere, the call fails with
+    /// INVALID_REQUEST.
+    #[prost(int64, optional, tag = "4")]
+    pub accepted_end_offset: ::core::option::Option<i64>,
+}
+/// The replica from which a partition continues, or would.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoverPartitionResponse {
+    /// Node with the most up-to-date replica.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Whether that node led the partition already. Then nothing was done, and the next three fields are not set.
+    #[prost(bool, tag = "2")]
+    pub has_leader: bool,
+    /// Nodes whose replicas are given up.
+    #[prost(uint64, repeated, tag = "3")]
+    pub lost_node_ids: ::prost::alloc::vec::Vec<u64>,
+    /// First offset that the survivor lacks. New records get the offsets from here on.
+    #[prost(int64, tag = "4")]
+    pub end_offset: i64,
+    /// Whether acknowledged records from `end_offset` on may have been only on the lost replicas.
+    #[prost(bool, tag = "5")]
+    pub may_lack_acknowledged: bool,
+    /// Metadata version on which the answer is based.
+    #[prost(uint64, tag = "6")]
     pub metadata_version: u64,
 }
 /// Goal of a reassignment plan.
@@ -3057,6 +3099,35 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "TransferLeader"));
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Lets a partition continue from its most up-to-date replica, after so many replicas were on replaced disks, or are
+        /// damaged, that the rest are no majority. Without `accepted_end_offset`, it only reports what would happen. Fails
+        /// with INVALID_REQUEST if a majority is left, or a replica that is left does not answer. Safe to repeat.
+        pub async fn recover_partition(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecoverPartitionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecoverPartitionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/RecoverPartition",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.AdminService", "RecoverPartition"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
         /// Plans replica moves. Changes nothing.
         pub async fn plan_reassignment(
             &mut self,
@@ -3457,6 +3528,16 @@ pub mod admin_service_server {
             request: tonic::Request<super::TransferLeaderRequest>,
         ) -> std::result::Result<
             tonic::Response<super::TransferLeaderResponse>,
+            tonic::Status,
+        >;
+        /// Lets a partition continue from its most up-to-date replica, after so many replicas were on replaced disks, or are
+        /// damaged, that the rest are no majority. Without `accepted_end_offset`, it only reports what would happen. Fails
+        /// with INVALID_REQUEST if a majority is left, or a replica that is left does not answer. Safe to repeat.
+        async fn recover_partition(
+            &self,
+            request: tonic::Request<super::RecoverPartitionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecoverPartitionResponse>,
             tonic::Status,
         >;
         /// Plans replica moves. Changes nothing.
@@ -4468,6 +4549,52 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TransferLeaderSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/RecoverPartition" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecoverPartitionSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::RecoverPartitionRequest>
+                    for RecoverPartitionSvc<T> {
+                        type Response = super::RecoverPartitionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecoverPartitionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::recover_partition(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecoverPartitionSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -132,8 +132,10 @@ pub struct PartitionProblem {
     pub nodes: Vec<NodeId>,
     /// Description of the problem.
     pub reason: String,
-    /// Whether the partition will never have a leader again, because too many of its replicas were on lost disks.
+    /// Whether the partition will never elect a leader again, because too many of its replicas were on lost disks.
     pub is_lost: bool,
+    /// Whether the replicas that are left are no majority, but [`Admin::recover_partition`] can continue from one.
+    pub has_survivor: bool,
 }
 
 impl Admin {

@@ -49,8 +49,8 @@ impl Admin {
         }
         if self.leaders.leader(id).is_none() {
             return Err(format!(
-                "{unrepaired}, and they have no leader: start their nodes; if all of them run and this stays, only \
-                 `highwater recover --unsafe` helps, on an intact one if there is any"
+                "{unrepaired}, and they have no leader: start their nodes; if all of them run and this stays, continue \
+                 from an intact one with `highwater partition recover`"
             ));
         }
         reports.take_if(|(_, collected_at)| collected_at.elapsed() > RETRY_AFTER);

@@ -61,7 +61,14 @@ impl ClusterReports {
         report.quarantined.iter().any(|(damaged, _)| *damaged == id)
     }
 
-    fn answers(&self, node: NodeId) -> bool {
+    /// Returns whether a replica has no log, although its partition has had a leader.
+    pub(super) fn is_empty(&self, id: PartitionId, node: NodeId) -> bool {
+        self.nodes
+            .get(&node)
+            .is_some_and(|report| report.as_ref().is_ok_and(|report| report.empty.contains(&id)))
+    }
+
+    pub(super) fn answers(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(Result::is_ok)
     }
 
@@ -79,6 +86,7 @@ impl ClusterReports {
             nodes,
             reason,
             is_lost: false,
+            has_survivor: false,
         }
     }
 
@@ -93,23 +101,8 @@ impl ClusterReports {
             .gather();
         let problems = leaderless.filter_map(|(topic, id)| {
             let record = topic.partition(id.index)?;
-            let voters = record.reassignment.as_ref().map_or(&record.replicas, |moving| &moving.before);
-            let wiped: Vec<NodeId> =
-                voters.iter().copied().filter(|node| empty.contains(&(id, *node))).collect();
-            if wiped.len() * 2 >= voters.len() {
-                let reason = match voters.len() {
-                    1 => format!(
-                        "its only replica is gone: it was in an earlier data directory of node {}",
-                        list(&wiped)
-                    ),
-                    of => format!(
-                        "{} of its {of} replicas are gone with earlier data directories ({}), and the rest \
-                         are no majority",
-                        wiped.len(),
-                        list(&wiped)
-                    ),
-                };
-                return Some(PartitionProblem { is_lost: true, ..self.problem(topic, id, wiped, reason) });
+            if let Some(problem) = self.lost_majority(topic, id, |node| empty.contains(&(id, node))) {
+                return Some(problem);
             }
             let replicas = record.replicas.to_vec();
             let silent: Vec<NodeId> = replicas.iter().copied().filter(|node| !self.answers(*node)).collect();
@@ -136,6 +129,45 @@ impl ClusterReports {
             |id: PartitionId| self.image.topic(id.topic).is_some_and(|topic| topic.name.is_internal());
         problems.sort_by_cached_key(|problem| (is_internal(problem.id), problem.id.index));
         problems
+    }
+
+    /// Describes a partition whose replicas are no majority without those that are wiped or damaged.
+    fn lost_majority(
+        &self,
+        topic: &TopicRecord,
+        id: PartitionId,
+        is_wiped: impl Fn(NodeId) -> bool,
+    ) -> Option<PartitionProblem> {
+        let record = topic.partition(id.index)?;
+        let voters = record.reassignment.as_ref().map_or(&record.replicas, |moving| &moving.before);
+        let (wiped, others): (Vec<NodeId>, Vec<_>) = voters.iter().partition(|node| is_wiped(**node));
+        let damaged: Vec<NodeId> = others.into_iter().filter(|node| self.is_damaged(id, *node)).collect();
+        let left: Vec<NodeId> =
+            record.holders().filter(|node| !is_wiped(*node) && !self.is_damaged(id, *node)).collect();
+        let of = voters.len();
+        let is_lost = wiped.len() * 2 > of || (wiped.len() * 2 == of && left.is_empty());
+        // A damaged replica usually heals as soon as the others run.
+        let may_heal = wiped.len() * 2 < of && !left.iter().all(|node| self.answers(*node));
+        if (wiped.len() + damaged.len()) * 2 < of || (left.is_empty() && !is_lost) || may_heal {
+            return None;
+        }
+        let gone = |nodes: &[NodeId], how: &str| {
+            let verb = if nodes.len() == 1 { "is" } else { "are" };
+            (!nodes.is_empty())
+                .then(|| format!("{} of its {of} replicas {verb} {how} ({})", nodes.len(), list(nodes)))
+        };
+        let causes = [gone(&wiped, "gone with earlier data directories"), gone(&damaged, "damaged")];
+        let causes = causes.into_iter().flatten().collect::<Vec<_>>().join(", ");
+        let reason = match (of, left.is_empty()) {
+            (1, true) => format!(
+                "its only replica is gone: it was in an earlier data directory of node {}",
+                list(&wiped)
+            ),
+            (_, true) => causes,
+            (_, false) => format!("{causes}, and the rest ({}) are no majority", list(&left)),
+        };
+        let problem = self.problem(topic, id, [wiped, damaged].concat(), reason);
+        Some(PartitionProblem { is_lost, has_survivor: !left.is_empty(), ..problem })
     }
 
     /// Returns the partitions that have a leader but too few in-sync replicas.

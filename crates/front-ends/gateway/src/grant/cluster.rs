@@ -9,12 +9,12 @@ use highwater_access::{
 use highwater_broker::{
     AccessRecords, BrokerError, ClusterStatus, LogDirectory, MetadataQuorum, MovingPartition, NodeDescription,
     NodeMode, PartitionRef, PlannedReassignment, PreferredElection, ReassignmentGoal, ReassignmentPlan,
-    ReassignmentProgress, RemoveNode, SettingChanges, SettingsRecords, SettingsScope, StopProgress,
+    ReassignmentProgress, Recovery, RemoveNode, SettingChanges, SettingsRecords, SettingsScope, StopProgress,
     TopicDescription, TopicRef,
 };
 use highwater_types::dynamic_settings::{GROUPS_CLAIM, IDENTITY_SETTINGS, SUBJECT_MAPPING, SUPER_USERS};
 use highwater_types::topic_config::ConfigEntry;
-use highwater_types::{ErrorCode, Incarnation, NodeId, PartitionIndex, TimestampMs, TopicName};
+use highwater_types::{ErrorCode, Incarnation, NodeId, Offset, PartitionIndex, TimestampMs, TopicName};
 use tokio::task::spawn_blocking;
 
 use crate::access::RANDOM_BYTES;
@@ -48,6 +48,7 @@ impl<'a> Grant<'a, to::AlterCluster> {
         async fn allow_replacement(node: NodeId, incarnation: Option<Incarnation>) -> Result<u64, BrokerError>;
         async fn log_directory() -> LogDirectory;
         async fn transfer_leader(partition: &'a PartitionRef, to: NodeId) -> Result<u64, BrokerError>;
+        async fn recover_partition(partition: &'a PartitionRef, accepted: Option<Offset>) -> Result<Recovery, BrokerError>;
         async fn elect_preferred_leader(partition: &'a PartitionRef) -> Result<PreferredElection, BrokerError>;
         async fn assign_replicas(wanted: &'a [(PartitionRef, Vec<NodeId>)]) -> Result<(), BrokerError>;
         async fn apply_reassignment(plan: ReassignmentPlan, validate_only: bool) -> Result<u64, BrokerError>;

@@ -56,6 +56,7 @@ fn problems(problems: Vec<PartitionProblem>) -> v1::PartitionProblems {
         node_ids: ids(problem.nodes),
         reason: problem.reason,
         is_lost: problem.is_lost,
+        has_survivor: problem.has_survivor,
     });
     v1::PartitionProblems { count: total, partitions: partitions.collect() }
 }

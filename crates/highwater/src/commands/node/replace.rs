@@ -31,7 +31,8 @@ pub(super) async fn run(args: &ReplaceArgs, client: &Client, format: OutputForma
     }
     if let Some(check) = found.stop_check.filter(|check| !check.may_stop) {
         what.push_str(&format!(
-            "\nPartitions without a majority may never have a leader again: {}.",
+            "\nSome partitions have no majority without it: {}.\nThey continue from a replica that has all acknowledged \
+             records. If none is sure to have them, `highwater cluster status` says what to do.",
             check.summary()
         ));
     }

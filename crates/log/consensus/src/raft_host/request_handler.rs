@@ -18,6 +18,7 @@ use crate::openraft_adapter::convert::{self, fatal_error};
 use crate::raft_group::{HeardLeader, RaftGroup};
 use crate::raft_host::RaftHost;
 use crate::raft_host::grant_vote::answer_without_log;
+use crate::rejoin_as_new_member::ANY_INCARNATION;
 use crate::run_to_end::run_to_end;
 use crate::segment_repair::read_batches;
 
@@ -116,6 +117,7 @@ fn check_addressee(group: &RaftGroup, to: Incarnation, request: &PeerRequest) ->
         | PeerRequest::FetchHistory(_)
         | PeerRequest::GetLogStarts(_)
         | PeerRequest::GetCleanerStatus => Ok(()),
+        PeerRequest::GetLogStatus if to == ANY_INCARNATION => Ok(()),
         PeerRequest::GetLogStatus | PeerRequest::SetVoteFloor(_) => group.shared.identity.check_incarnation(to),
         PeerRequest::Vote(_) | PeerRequest::PreVote(_) | PeerRequest::TransferLeader(_) => {
             group.shared.identity.admit(to)
@@ -209,6 +211,7 @@ async fn receive_snapshot(
     if is_beyond || !transfer.vote.committed {
         return Err(malformed("its last entry is of a later term than its leader".to_owned()));
     }
+    group.check_sole_leader(transfer.vote)?;
     // openraft would panic if a snapshot contradicted entries committed on this replica, so reject such a
     // snapshot. Its last entry has a later term than `committed` but no higher index, or an earlier term but a
     // higher index.
