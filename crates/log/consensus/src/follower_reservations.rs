@@ -35,6 +35,13 @@ impl FollowerReservations {
     /// from being deleted.
     pub(crate) fn reserve(&self, log: &Arc<RaftLog>, append: &AppendEntries) -> Result<(), ReserveError> {
         let Some(last) = append.entries.last() else { return Ok(()) };
+        let (first, count) = (append.entries[0].id, append.entries.len() as u64);
+        assert_eq!(
+            first.index.0 + count - 1,
+            last.id.index.0,
+            "group {} reserves for unchecked entries",
+            log.id()
+        );
         let (applied, refused) = (log.applied_id(), *self.refused.lock());
         let mut held = self.held.lock();
         let mut batches = append
@@ -61,7 +68,10 @@ impl FollowerReservations {
             Err(ReserveError::NoSpace { .. }) => *self.refused.lock() = Some(last.id.index),
             Err(_) => {}
         }
-        held.extend(reserved?);
+        for (index, (term, reservation)) in reserved? {
+            let replaced = held.insert(index, (term, reservation)).map(|(term, _)| term);
+            assert_ne!(replaced, Some(term), "group {} has reserved twice for entry {index}", log.id());
+        }
         Ok(())
     }
 
@@ -72,6 +82,7 @@ impl FollowerReservations {
 
     /// Releases the journal space of stored entries. It would otherwise count twice until they are applied.
     pub(crate) fn journaled(&self, first: RaftIndex, last: RaftIndex) {
+        assert!(first <= last, "entries {first} to {last} were stored");
         self.held.lock().range_mut(first..=last).for_each(|(_, (_, reservation))| reservation.journaled());
     }
 

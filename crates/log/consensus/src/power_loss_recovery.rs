@@ -94,6 +94,7 @@ impl RaftGroup {
             .filter(|(_, answer)| answer.may_lack_acked_entries)
             .map(|(voter, _)| *voter)
             .collect();
+        assert!(!in_doubt.is_empty(), "all voters of group {} are whole, and yet no majority", self.id());
         tracing::warn!(
             group = %self.id(), ?in_doubt, end = %self.log().watermarks().log_end(),
             "a majority of the replicas came back from snapshots, or lost power with durability=memory; the partition continues with the longest log that is left, and records acknowledged shortly before may be lost"
@@ -117,6 +118,12 @@ impl RaftGroup {
     /// where each follower's log ends, and fails if the log has become shorter. In a new term, it determines
     /// these positions from scratch.
     async fn give_up_leadership(&self, other: NodeId) -> bool {
+        assert_ne!(
+            other,
+            self.shared.node,
+            "a vote for itself would not depose the leader of group {}",
+            self.id()
+        );
         let Some(vote) = self.log().vote() else { return false };
         // This node votes for `other` in the next term. That term has no leader, because `other` did not
         // request the vote.

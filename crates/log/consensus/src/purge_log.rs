@@ -24,6 +24,8 @@ impl RaftGroup {
         let (Some(raft), Some(upto)) = (self.raft(), self.log().purge_point()) else {
             return Ok(());
         };
+        let applied = self.log().applied_id();
+        assert!(Some(upto) <= applied, "group {} would purge to {upto}, beyond {applied:?}", self.id());
         // Skip the purge, because its snapshot cannot be built before the blocked entry has been applied.
         if self.shared.apply_retry.is_waiting() {
             return Ok(());

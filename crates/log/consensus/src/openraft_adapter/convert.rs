@@ -146,6 +146,8 @@ pub(crate) fn raft_append_result(
 ) -> Option<AppendResult<Types>> {
     Some(match reply {
         AppendReply::Stored => Ok(last.map(raft_log_id)),
+        // openraft would count entries as replicated that were never sent.
+        AppendReply::StoredUpTo(id) if id > last.max(previous) => return None,
         AppendReply::StoredUpTo(id) => Ok(id.map(raft_log_id)),
         AppendReply::Conflict => Err(AppendError::Conflict { log_id: raft_log_id(previous?), hint: None }),
         AppendReply::HigherVote(newer) => Err(AppendError::HigherVote(raft_vote(newer))),
