@@ -10,6 +10,7 @@ mod committed_offsets;
 mod compacted_topic;
 mod consumer;
 mod final_check;
+mod full_disk_probe;
 pub(crate) mod group_member;
 mod hardship_probe;
 mod impatience;
@@ -257,6 +258,9 @@ impl Shared {
         }
         if let Some(hardship) = self.load.hardship.filter(|_| machine == 1) {
             tokio::task::spawn_local(hardship_probe::run(self.clone(), hardship));
+        }
+        if self.load.has_small_disks && machine == 1 {
+            tokio::task::spawn_local(full_disk_probe::run(self.clone()));
         }
     }
 

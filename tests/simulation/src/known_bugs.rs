@@ -98,6 +98,10 @@ fn needs_hardship(mutant: Mutant) -> bool {
     matches!(mutant, Mutant::SlowVotesMissed | Mutant::PlanIgnoresSync)
 }
 
+fn needs_full_disks(mutant: Mutant) -> bool {
+    mutant == Mutant::DeletionWaitsForRoom
+}
+
 fn concerns_bucket(mutant: Mutant) -> bool {
     matches!(
         mutant,
@@ -216,8 +220,8 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         Mutant::HistoryNotCopied | Mutant::StaleHistoryKept => vec![FaultKind::Kill, FaultKind::Isolate],
         Mutant::TombstonesDroppedEarly | Mutant::MarkIgnored => vec![FaultKind::SlowDisk],
         Mutant::QuarantineStays | Mutant::BatchNotFetched => vec![FaultKind::DamagedBatches],
-        // A hardship replaces the faults.
-        Mutant::SlowVotesMissed | Mutant::PlanIgnoresSync => Vec::new(),
+        // A hardship or small disks replace the faults.
+        Mutant::SlowVotesMissed | Mutant::PlanIgnoresSync | Mutant::DeletionWaitsForRoom => Vec::new(),
         Mutant::InitializeTwice => vec![FaultKind::EmptyDisk, FaultKind::Kill, FaultKind::Isolate],
     }
 }
@@ -229,7 +233,9 @@ pub(crate) fn survey(arguments: &Arguments) -> ExitCode {
         Some(name) if name != "all" => vec![name.clone()],
         _ => Mutant::ALL
             .into_iter()
-            .filter(|mutant| needs_hardship(*mutant) || !faults_for(*mutant).is_empty())
+            .filter(|mutant| {
+                needs_hardship(*mutant) || needs_full_disks(*mutant) || !faults_for(*mutant).is_empty()
+            })
             .map(name_of)
             .collect(),
     };
@@ -253,6 +259,7 @@ pub(crate) fn survey(arguments: &Arguments) -> ExitCode {
             only_queue,
             compaction,
             hardship: arguments.hardship || needs_hardship(mutant),
+            full_disks: arguments.full_disks || needs_full_disks(mutant),
             transactions: arguments.transactions || concerns_transactions(mutant),
             mix: arguments.mix || mix_for(mutant).is_some(),
             stubs: arguments.stubs.or(mix_for(mutant)),

@@ -95,6 +95,9 @@ struct Arguments {
     /// create topics and survive plans.
     #[arg(long, conflicts_with_all = ["only_queue", "faults", "operator", "half_working", "mix"])]
     hardship: bool,
+    /// Instead of random faults, fill disks of unequal size with records, and then follow the status's advice.
+    #[arg(long, conflicts_with_all = ["only_queue", "faults", "operator", "half_working", "hardship", "mix", "days"])]
+    full_disks: bool,
     /// Let each seed draw its own mix of transactions, compaction, queues, deletions and resets on the same topics.
     #[arg(long, conflicts_with_all = ["only_queue", "operator", "half_working", "classic_group"])]
     mix: bool,
@@ -153,6 +156,7 @@ impl Arguments {
             has_operator: self.operator,
             impairment: self.half_working.then(|| Impairment::of_seed(self.seed)),
             hardship: self.hardship.then(|| Hardship::of_seed(self.seed)),
+            has_small_disks: self.full_disks,
             has_tls: self.tls || is_drawn(Feature::Tls),
             has_compaction: self.compaction,
             has_transactions: self.transactions,

@@ -52,6 +52,8 @@ pub(crate) struct Options {
     /// The only fault of the run, if a machine half works.
     pub(crate) impairment: Option<Impairment>,
     pub(crate) hardship: Option<Hardship>,
+    /// True if the only fault is that records fill the disks.
+    pub(crate) has_small_disks: bool,
     /// True if all connections use TLS, and nodes and clients log in with certificates.
     pub(crate) has_tls: bool,
     pub(crate) has_compaction: bool,
@@ -136,7 +138,7 @@ fn schedule(options: &Options) -> Schedule {
             schedule.kinds.push(FaultKind::Pause);
         }
     }
-    if options.hardship.is_some() {
+    if options.hardship.is_some() || options.has_small_disks {
         (schedule.kinds, schedule.length) = (Vec::new(), hardship::LASTS_MAX);
     }
     if options.has_compaction && seed.is_multiple_of(2) {

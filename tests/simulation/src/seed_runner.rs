@@ -206,6 +206,9 @@ fn seed_arguments(arguments: &Arguments, seed: u64) -> Vec<String> {
     if arguments.hardship {
         line.push("--hardship".to_owned());
     }
+    if arguments.full_disks {
+        line.push("--full-disks".to_owned());
+    }
     if arguments.mix {
         line.push("--mix".to_owned());
     }

@@ -100,6 +100,15 @@ fn a_slow_majority_does_all_its_work_and_no_plan_stops_it() {
 }
 
 #[test]
+fn each_advice_for_full_disks_frees_them() {
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
+    let output = simulate(&["--full-disks", "--seed", "1", "--seeds", "4"]);
+    assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
+}
+
+#[test]
 fn a_compacted_topic_keeps_the_newest_value_of_each_key_under_faults() {
     if is_quick() {
         return skip(FULL_ONLY);

@@ -181,6 +181,8 @@ pub enum Mutant {
     SlowVotesMissed,
     /// Plans and their steps count a replica that is not in sync.
     PlanIgnoresSync,
+    /// A follower without room waits for the entry that deletes its records.
+    DeletionWaitsForRoom,
     /// A write that expects its key to be unchanged ignores the batches in flight.
     KeyIgnoresInFlight,
     /// A queued write stops watching its keys when its caller goes away.
@@ -189,7 +191,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 85] = [
+    pub const ALL: [Self; 86] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::AppliedPastDurable,
@@ -273,6 +275,7 @@ impl Mutant {
         Self::BatchNotFetched,
         Self::SlowVotesMissed,
         Self::PlanIgnoresSync,
+        Self::DeletionWaitsForRoom,
         Self::KeyIgnoresInFlight,
         Self::KeyWatchEndsWithCaller,
     ];

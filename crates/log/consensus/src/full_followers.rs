@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_storage::LogStarts;
-use highwater_types::{NodeId, Offset};
+use highwater_types::{NodeId, Offset, mutant};
 
 use crate::error::ConsensusError;
 use crate::message::{PeerReply, PeerRequest};
@@ -42,7 +42,9 @@ impl RaftGroup {
     /// Returns whether [`RaftGroup::follow_log_starts`] has anything to do.
     pub fn needs_log_starts(&self) -> bool {
         let is_follower = !self.is_quarantined() && !self.shared.status.borrow().is_leader;
-        is_follower && (self.lacks_room() || self.log().unconfirmed_start().is_some())
+        is_follower
+            && (self.lacks_room() || self.log().unconfirmed_start().is_some())
+            && !mutant!(DeletionWaitsForRoom)
     }
 
     /// Asks the leader where the log starts. If this replica lacks room for its next entries, raises its own start to
@@ -66,7 +68,14 @@ impl RaftGroup {
         }
         self.log().announce_start(unconfirmed);
         let log = Arc::clone(self.log());
-        Ok(self.log().reading(move || log.log_starts()).await)
+        let starts = self.log().reading(move || log.log_starts()).await;
+        let end = self.log().watermarks().high_watermark();
+        assert!(
+            starts.committed.max(starts.announced) <= end,
+            "group {} tells {starts:?}, beyond {end}",
+            self.id()
+        );
+        Ok(starts)
     }
 
     /// A copy of compacted records needs room beside the old ones, and no entry arrives until it is complete.

@@ -39,6 +39,7 @@ pub(crate) struct Load {
     /// The only fault of the run, if a machine half works.
     pub(crate) impairment: Option<Impairment>,
     pub(crate) hardship: Option<Hardship>,
+    pub(crate) has_small_disks: bool,
     pub(crate) nodes: u64,
     /// Number of consumer group members.
     pub(crate) members: u32,
@@ -95,6 +96,7 @@ impl Load {
             has_operator,
             impairment: options.impairment,
             hardship: options.hardship,
+            has_small_disks: options.has_small_disks,
             administers,
             nodes: options.nodes.unwrap_or(most),
             members,
@@ -111,6 +113,7 @@ impl Load {
             && !options.has_mix
             && options.impairment.is_none()
             && options.hardship.is_none()
+            && !options.has_small_disks
         {
             return load;
         }
