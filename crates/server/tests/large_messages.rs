@@ -6,10 +6,11 @@ use highwater_harness::{eventually_some, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
+use highwater_server::NodeConfig;
 
 use crate::support::clusters::leader;
 use crate::support::work_queues::{Queues, Taker, body, create, put, queues, until_length};
-use crate::support::{TestNode, append, at, code, data, fetch, three_nodes};
+use crate::support::{TestNode, append, at, code, data, fetch, three_nodes, three_nodes_with};
 
 const LIMIT: u32 = 4 << 20;
 const TOPIC: [(&str, &str); 1] = [("max.message.bytes", "8388608")];
@@ -144,7 +145,7 @@ async fn read_all(node: &TestNode, mut request: v1::ReadRequest) -> Result<Vec<i
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_writes_and_reads_records_above_the_default_limit_as_their_leader_does() {
-    let nodes = three_nodes().await;
+    let nodes = three_nodes_with(|config| NodeConfig { http_api: true, ..config }).await;
     nodes[0].create_replicated("orders", 1, 1, &[TOPIC[0], ("keyed", "true")]).await;
     leader(&nodes, "orders", 0).await;
     // Compression must not make the forwarded batch small.

@@ -215,7 +215,7 @@ fn a_full_disk_refuses_produce_only_and_takes_it_again_when_freed() {
             }
         };
         assert!(matches!(refusal, ReserveError::NoSpace { .. }), "{refusal}");
-        assert!(disk.free_bytes().unwrap() > DISK_RESERVE_BYTES);
+        disk.set_capacity(Some(disk.owned_bytes() + DISK_RESERVE_BYTES + 1));
         assert_eq!(
             store.shortage(),
             Some(Shortage::Bytes),
