@@ -6,7 +6,7 @@
 
 mod live_pointers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::disk::Disk;
 use crate::entry::{Entry, Payload};
 use crate::history::{self, Folder};
 use crate::journal::Position;
-use crate::journal::frame::{Change, FrameHeader};
+use crate::journal::frame::{Change, FrameHeader, NewIncarnation};
 use crate::journal::scan::{self, Ending, ScanError, ScanStart};
 use crate::layout;
 use crate::raft_log::{RaftLogSection, SnapshotFile};
@@ -141,9 +141,9 @@ pub fn inspect(disk: &Arc<dyn Disk>, root: &Path) -> Result<Inspection, InspectE
     }
     let Some(base) = inspection.read_checkpoint(disk)? else { return Ok(inspection) };
     inspection.groups = base.groups.iter().filter_map(summarize).collect();
-    inspection.read_journal(disk, &base)?;
+    let emptied = inspection.read_journal(disk, &base)?;
     for section in &base.groups {
-        let id = group_id(section).filter(|id| inspection.groups.iter().any(|group| group.id == *id));
+        let id = group_id(section).filter(|id| !emptied.contains(id));
         if let (Some(id), Some(manifest)) = (id, &section.segments) {
             let found = verify_partition(disk, &layout::group_directory(id), Some(manifest));
             inspection.findings.extend(found.into_iter().map(|finding| finding.to_string()));
@@ -201,8 +201,14 @@ impl Inspection {
         self.findings.extend(files.filter_map(|file| file.read(&**disk, &directory).err()));
     }
 
-    fn read_journal(&mut self, disk: &Arc<dyn Disk>, base: &Checkpoint) -> Result<(), InspectError> {
-        let Some(from) = base.replay_from else { return Ok(()) };
+    /// Returns the groups that were removed or reset after the checkpoint, which still lists their deleted files.
+    fn read_journal(
+        &mut self,
+        disk: &Arc<dyn Disk>,
+        base: &Checkpoint,
+    ) -> Result<BTreeSet<RaftGroupId>, InspectError> {
+        let mut emptied = BTreeSet::new();
+        let Some(from) = base.replay_from else { return Ok(emptied) };
         let directory = Path::new(layout::JOURNAL);
         let start = ScanStart { journal_id: base.journal_id, from: from.into(), durable_lsn: base.durable_lsn };
         let mut summary = JournalSummary {
@@ -238,10 +244,11 @@ impl Inspection {
                 Ok(_) if is_in_checkpoint => {}
                 Ok(Change::Append(entry)) => note_entry(groups, id, Some(entry.payload)),
                 Ok(Change::AppendStored(..)) => note_entry(groups, id, None),
-                // Drop the group, because its files may already have been deleted.
-                Ok(Change::Remove) => {
+                Ok(gone @ (Change::Remove | Change::NewIncarnation(NewIncarnation { is_empty: true, .. }))) => {
+                    emptied.insert(id);
                     installs.remove(&id);
                     groups.retain(|group| group.id != id);
+                    groups.extend((!matches!(gone, Change::Remove)).then(|| RaftGroupSummary::empty(id)));
                 }
                 // Replace any older snapshot, because recovery reads only the newest one.
                 Ok(Change::Install(install)) => drop(installs.insert(id, SnapshotFile::from(install))),
@@ -272,7 +279,7 @@ impl Inspection {
             Err(ScanError::Io(error)) => return Err(error.into()),
             Err(other) => self.findings.push(other.to_string()),
         }
-        Ok(())
+        Ok(emptied)
     }
 }
 

@@ -1,10 +1,12 @@
 //! Tests that a store preserves a replica's incarnation across crashes, and detects whether the replica might
 //! be missing acknowledged entries (R20).
 
+use std::path::Path;
 use std::sync::Arc;
 
-use highwater_storage::disk::SimDisk;
-use highwater_storage::{Durability, NewPayload, RaftLog, Store, StoreOptions};
+use highwater_storage::disk::{Disk as _, SimDisk};
+use highwater_storage::inspect::inspect;
+use highwater_storage::{Durability, NewPayload, RaftLog, Store, StoreOptions, layout};
 use highwater_types::Incarnation;
 use tokio::sync::oneshot;
 
@@ -112,11 +114,17 @@ fn a_replica_that_was_reset_is_empty_and_has_its_new_incarnation_after_a_crash()
         let store = start(&disk, false);
         let log = voter(&store, 1, Durability::Fsync).await;
         apply_to(&log, 0).unwrap();
+        store.checkpoint().await.unwrap();
         drop(log);
         let options = group_options(Durability::Fsync, SEGMENT_BYTES);
         let reset = store.reset_group(partition(1), options, Incarnation(5)).await.unwrap();
         assert_eq!((reset.bounds(), reset.vote()), ((None, None), None));
         drop((reset, store));
+        // A bare store has no identity, and the inspection refuses a directory without such a file.
+        disk.for_process().create(Path::new(layout::IDENTITY)).unwrap();
+        let inspection = inspect(&(Arc::new(disk.for_process()) as _), Path::new("data")).unwrap();
+        let missed = inspection.findings.iter().find(|finding| finding.contains(layout::TOPICS));
+        assert_eq!(missed, None, "the checkpoint lists files that are rightly gone");
         for _ in 0..2 {
             disk.crash();
             let store = start(&disk, false);
