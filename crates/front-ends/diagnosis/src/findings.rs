@@ -130,7 +130,7 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
     ));
     found.extend(awaited_voters(status));
     for node in status.nodes.iter().filter(|node| !node.is_vacated) {
-        found.extend((!node.is_reachable).then(|| unreachable(node)));
+        found.extend((!node.is_reachable).then(|| unreachable(node, is_awaited(status, node))));
         found.extend(read_only(node));
         found.extend(full_disk(node));
     }
@@ -333,7 +333,16 @@ fn partition_finding(
 /// Begins each error of a node that waits to give up its data. Its code is `UNAVAILABLE`, so that clients try another node.
 pub const DAMAGED_AT_START: &str = "this node cannot use its data: ";
 
-fn unreachable(node: &NodeView) -> Finding {
+/// Returns whether partitions have no leader without a node, so that it cannot be drained.
+fn is_awaited(status: &ClusterStatus, node: &NodeView) -> bool {
+    // The replicas that a drain has given to other nodes no longer count as the node's.
+    let names_it = |partition: &PartitionProblem| {
+        partition.node_ids.contains(&node.node_id) || node.mode == NodeMode::Draining
+    };
+    status.controller_node_id.is_some() && status.unavailable.partitions.iter().any(names_it)
+}
+
+fn unreachable(node: &NodeView, is_awaited: bool) -> Finding {
     let id = node.node_id;
     if let Some(damage) = node.error.as_deref().and_then(|error| error.strip_prefix(DAMAGED_AT_START)) {
         let next = match node.only_replicas {
@@ -353,6 +362,10 @@ fn unreachable(node: &NodeView) -> Finding {
         NodeMode::Maintenance => {
             format!("it is in maintenance; when it is started again: `highwater node activate {id}`")
         }
+        _ if is_awaited && node.only_replicas == 0 => format!(
+            "start it again with its data, without which partitions have no leader; if that is gone for good, run \
+             `highwater node replace {id}`, and start it with an empty disk"
+        ),
         NodeMode::Draining if node.replicas == 0 => {
             format!("it is drained; remove it from the cluster: `highwater node remove {id}`")
         }

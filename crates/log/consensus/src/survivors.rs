@@ -57,7 +57,10 @@ pub struct Survivor {
 #[derive(Debug, thiserror::Error)]
 pub enum NoSurvivor {
     /// The voters that are not lost are a majority.
-    #[error("a majority of its replicas is not lost, and elects a leader once their nodes run")]
+    #[error(
+        "a majority of its replicas is not lost, and elects a leader once their nodes run. If a node's disk is gone for \
+         good, run `highwater node replace`, and start that node with an empty one"
+    )]
     MajorityLeft,
     /// The other voters could elect a second leader after a repair.
     #[error(

@@ -56,7 +56,7 @@ fn outcome(name: &PartitionName, found: &v1::RecoverPartitionResponse) -> String
         }
         (true, false) => format!(
             "It has the records below offset {end}. Later ones may have been acknowledged: they are lost, and new \
-             records get their offsets."
+             records get their offsets. Restart its producers afterwards."
         ),
     };
     format!("from its replica on node {node}, without what was on {lost}.\n{risk}")
