@@ -84,6 +84,8 @@ pub(crate) struct Services {
     pub(crate) journal_directory: PathBuf,
     /// The node's journal. Not set until recovery is complete, and never set in a read-only store.
     pub(crate) journal: Arc<OnceLock<Journal>>,
+    /// Size of the disk when the store was opened.
+    pub(crate) disk_bytes: u64,
     /// When a reservation last failed for lack of space. Cleared once the disk has enough free space again.
     pub(crate) refused_at: Arc<Mutex<Option<tokio::time::Instant>>>,
 }

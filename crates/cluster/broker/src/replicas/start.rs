@@ -141,7 +141,7 @@ impl LocalReplicas {
                 false => self.is_deleted(id.topic).await,
             }
         };
-        let options = partition_log_options(&topic.config);
+        let options = partition_log_options(&topic.config, self.host.store());
         let group = self.start_group(id, placed, origin, options, Box::new(applier), is_deleted).await?;
         let partition = Partition::new(id, group.clone(), applied, config, Arc::clone(&self.clock), traffic);
         if topic.config.is_keyed {

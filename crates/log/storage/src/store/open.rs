@@ -196,6 +196,7 @@ impl Store {
 fn services_without_journal(disk: Arc<dyn Disk>) -> Services {
     Services {
         threads: Arc::new(DiskThreads::new(&*disk)),
+        disk_bytes: disk.total_bytes().unwrap_or(u64::MAX),
         disk,
         journal_directory: PathBuf::from(layout::JOURNAL),
         journal: Arc::default(),
