@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use crate::support::simulated::Simulated;
 use crate::support::simulated_cluster::SimulatedCluster;
-use crate::support::work_queues::Queues;
+use crate::support::work_queues::{Queues, Taker};
 use crate::support::{bounds, code, once_led, produce, until_healthy_at};
 
 const MIB: u64 = 1 << 20;
@@ -219,6 +219,47 @@ async fn deleting_a_topic_frees_full_disks() {
 #[tokio::test(start_paused = true)]
 async fn an_emptied_queue_frees_full_disks() {
     frees_each_number_of_full_disks(Remedy::PurgeQueue).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_that_stays_unfinished_does_not_keep_a_drained_queue_on_full_disks() {
+    for full in [&[2, 3][..], &[1, 2, 3]] {
+        let stage = Stage::with_records(Remedy::PurgeQueue).await;
+        stage.shrink(full, Cause::Records);
+        assert!(stage.fill().await.is_some(), "the disks are full");
+        let (_, end) = bounds(&mut stage.node().log(), EVENTS, 0).await.expect("it is led");
+        let mut queues = Queues::new(stage.node().channel());
+        let mut worker = Taker::start(&mut queues, EVENTS, 2).await;
+        let _unfinished = worker.next().await;
+        for _ in 1..end {
+            let message = worker.next().await;
+            worker.finish(&message).await;
+        }
+        stage.until_freed(&format!("{full:?}")).await;
+        worker.close().await;
+        let again = Taker::start(&mut queues, EVENTS, 1).await.next().await;
+        assert_eq!(again.returns, 1, "the message has moved, and is not lost");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_disk_has_segments_that_a_retention_by_size_can_delete() {
+    let (cluster, nodes) = SimulatedCluster::start_with(small_journal).await;
+    let mut stage = Stage { cluster, nodes: (1..).zip(nodes).collect(), remedy: Remedy::Retention };
+    for id in 1..=3 {
+        stage.cluster.disk(id).set_capacity(Some(400 * MIB));
+        stage.restart(id).await;
+    }
+    until_healthy_at(stage.node().admin(), 3).await;
+    stage.node().create(EVENTS, 1).await;
+    for _ in 0..STORED_RECORDS {
+        eventually("a record is stored", async || stage.write().await.is_ok()).await;
+    }
+    stage.apply_remedy().await;
+    let wait = Wait::within(FREED_WITHIN, "the older half is deleted");
+    while (1..=3).any(|id| stage.cluster.segment_bytes(id) > 16 * MIB) {
+        wait.pause().await.expect("in time");
+    }
 }
 
 #[tokio::test(start_paused = true)]

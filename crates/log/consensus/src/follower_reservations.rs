@@ -12,6 +12,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_storage::{FreeSpace, LogId, Payload, RaftLog, Reservation, ReserveError};
 use highwater_types::{RaftIndex, Term};
@@ -25,6 +26,8 @@ pub(crate) struct FollowerReservations {
     held: Mutex<BTreeMap<RaftIndex, (Term, Reservation)>>,
     /// The last entry of the latest request with entries, if that was refused for lack of space. Never locked during I/O.
     refused: Mutex<Option<RaftIndex>>,
+    /// See [`RaftGroup::let_batches_use_reserve`](crate::RaftGroup::let_batches_use_reserve).
+    pub(crate) may_use_reserve: AtomicBool,
 }
 
 impl FollowerReservations {
@@ -59,7 +62,7 @@ impl FollowerReservations {
         let usable = match is_needed {
             true if log.unconfirmed_start().is_some() => FreeSpace::AlmostAll,
             true => FreeSpace::MostOfReserve,
-            false => FreeSpace::AboveReserve,
+            false => self.usable_space(),
         };
         let reserved = batches.map(|(id, bytes)| Ok((id.index, (id.term, log.reserve_in(bytes, usable)?))));
         let reserved = reserved.collect::<Result<Vec<_>, ReserveError>>();
@@ -73,6 +76,14 @@ impl FollowerReservations {
             assert_ne!(replaced, Some(term), "group {} has reserved twice for entry {index}", log.id());
         }
         Ok(())
+    }
+
+    /// Returns the space for batches that nothing waits for yet.
+    pub(crate) fn usable_space(&self) -> FreeSpace {
+        match self.may_use_reserve.load(Ordering::Relaxed) {
+            true => FreeSpace::MostOfReserve,
+            false => FreeSpace::AboveReserve,
+        }
     }
 
     /// Returns whether the leader's next entries have found no room.

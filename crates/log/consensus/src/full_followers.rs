@@ -6,9 +6,10 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use highwater_storage::LogStarts;
+use highwater_storage::{FreeSpace, LogStarts};
 use highwater_types::{NodeId, Offset, mutant};
 
 use crate::error::ConsensusError;
@@ -27,10 +28,21 @@ impl RaftHost {
 }
 
 impl RaftGroup {
+    /// Lets this replica take batches although its disk is full. For a log to which records move, so that more can be deleted.
+    pub fn let_batches_use_reserve(&self) {
+        self.shared.reservations.may_use_reserve.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns the space that a new batch may take.
+    pub fn usable_space(&self) -> FreeSpace {
+        self.shared.reservations.usable_space()
+    }
+
     /// Returns the other voters with a full disk, if the rest of those that answer are no majority.
     pub fn blocking_full_disks(&self) -> Option<Vec<NodeId>> {
         let (own, liveness) = (self.node(), &self.shared.liveness);
-        let mut full = Some(liveness.full_disks.read()).filter(|full| !full.is_empty())?.clone();
+        let is_refused = self.usable_space() == FreeSpace::AboveReserve;
+        let mut full = Some(liveness.full_disks.read()).filter(|full| is_refused && !full.is_empty())?.clone();
         let status = self.shared.status.borrow().clone();
         full.retain(|node| *node != own && status.is_voter(*node));
         let can_store = |voter: NodeId| {

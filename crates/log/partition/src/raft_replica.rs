@@ -27,7 +27,7 @@ impl Replica for RaftGroup {
     }
 
     fn reserve(&self, bytes: usize) -> Result<Reservation, NoRoom> {
-        self.log().reserve(bytes).map_err(|error| match error {
+        self.log().reserve_in(bytes, self.usable_space()).map_err(|error| match error {
             ReserveError::Busy => NoRoom::Busy,
             ReserveError::NoSpace { bytes } => NoRoom::Refused(PartitionError::NoSpace { bytes }),
             ReserveError::Quarantined(reason) => NoRoom::Refused(PartitionError::Quarantined { reason }),

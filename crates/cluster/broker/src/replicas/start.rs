@@ -13,7 +13,7 @@ use highwater_controller::{PartitionPhase, PartitionRecord, TopicRecord};
 use highwater_group_coordinator::{AppliedGroups, Shard, ShardParts};
 use highwater_partition::{Partition, PartitionApplier};
 use highwater_storage::{Applier, RaftLogOptions};
-use highwater_types::topic_name::GROUPS_TOPIC;
+use highwater_types::topic_name::{GROUPS_TOPIC, STRAGGLERS_TOPIC};
 use highwater_types::{
     Gather as _, Incarnation, NodeId, PartitionId, PartitionIndex, RaftGroupId, TopicId, limits, mutant,
 };
@@ -143,6 +143,9 @@ impl LocalReplicas {
         };
         let options = partition_log_options(&topic.config, self.host.store());
         let group = self.start_group(id, placed, origin, options, Box::new(applier), is_deleted).await?;
+        if topic.name.as_str() == STRAGGLERS_TOPIC {
+            group.let_batches_use_reserve();
+        }
         let partition = Partition::new(id, group.clone(), applied, config, Arc::clone(&self.clock), traffic);
         if topic.config.is_keyed {
             partition.use_keys(topic.partition_count());

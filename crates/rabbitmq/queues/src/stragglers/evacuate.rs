@@ -17,6 +17,8 @@ use crate::leader_calls::read_records;
 
 /// Stragglers are copied when they keep this many bytes in the log, or `segment.bytes` if that is less.
 const PINNED_BYTES: u64 = 64 << 20;
+/// The same while a disk is full. The copies then come out of its reserve.
+const PINNED_BYTES_IF_FULL: u64 = 1 << 20;
 /// A message is copied only if this frees at least this many finished ones. The messages that workers are processing at the
 /// moment, and those of a backlog, therefore stay where they are.
 const FINISHED_PER_COPY: u64 = 8;
@@ -35,7 +37,8 @@ pub(crate) async fn evacuate(
     floor: Offset,
 ) -> Result<Offset, BrokerError> {
     let partitions = calls.broker.partitions();
-    let pinned_max = partitions.segment_bytes(queue.id).map_or(PINNED_BYTES, |bytes| bytes.min(PINNED_BYTES));
+    let pinned_max = if partitions.is_any_disk_full() { PINNED_BYTES_IF_FULL } else { PINNED_BYTES };
+    let pinned_max = partitions.segment_bytes(queue.id).map_or(pinned_max, |bytes| bytes.min(pinned_max));
     let is_large = |offsets| partitions.bytes_in(log.partition, offsets) >= pinned_max;
     if floor >= log.start && !is_large(floor..log.end) {
         return Ok(floor);
