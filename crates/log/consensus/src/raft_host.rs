@@ -273,6 +273,12 @@ impl RaftHost {
     /// later.
     pub async fn checkpoint(&self) -> Result<(), ConsensusError> {
         self.parts.store.checkpoint().await?;
+        self.purge_logs().await;
+        Ok(())
+    }
+
+    /// Purges the logs as far as the last checkpoint allows.
+    pub async fn purge_logs(&self) {
         let groups: Vec<RaftGroup> = self.groups.read().values().cloned().collect();
         for group in groups {
             group.drop_needless_copy();
@@ -280,7 +286,6 @@ impl RaftHost {
                 tracing::warn!(group = %group.id(), %error, "the group's log was not purged; the next checkpoint tries again");
             }
         }
-        Ok(())
     }
 
     /// Stops all groups, takes a final checkpoint and closes the store.

@@ -142,7 +142,12 @@ impl Maintenance {
         // that their files can be deleted.
         let log_starts = self.replicas.with_deleted_segments();
         let is_new = |(id, log_start)| self.checkpointed.get(id) != Some(log_start);
-        let has_failed = log_starts.iter().any(is_new) && !self.checkpoints.take().await;
+        let has_new = log_starts.iter().any(is_new);
+        if !has_new && !log_starts.is_empty() {
+            // A leader postpones a purge while it sends those entries, and never resumes it if it steps down.
+            self.replicas.host().purge_logs().await;
+        }
+        let has_failed = has_new && !self.checkpoints.take().await;
         if !has_failed {
             self.checkpointed = log_starts;
         }
