@@ -166,10 +166,11 @@ impl PartitionQueue {
         }
     }
 
-    /// Returns the time by which this queue must be checked again, even if no event occurs.
-    pub(crate) fn next_wake(&self) -> Option<Instant> {
+    /// Returns the time after `now` by which this queue must be checked again, even if no event occurs. A retry that is
+    /// overdue waits for its connection, and must not hide the deadlines of this queue or of others.
+    pub(crate) fn next_wake(&self, now: Instant) -> Option<Instant> {
         let deadline = self.batches.front().map(|front| front.batch.deadline);
-        self.retry_at.into_iter().chain(deadline).min()
+        self.retry_at.into_iter().chain(deadline).filter(|wake| *wake > now).min()
     }
 
     /// Returns the next batch if it can be sent now, and marks it as in flight under `correlation`.

@@ -293,3 +293,15 @@ fn a_queue_that_is_held_up_takes_a_batch_once_it_is_empty() {
     bench.push(1);
     assert_eq!(places(&bench.send()), [(1, 0, 2)]);
 }
+
+#[test]
+fn a_retry_that_is_overdue_hides_no_deadline() {
+    let mut bench = Bench::idempotent();
+    let deadline = bench.now + DELIVERY_TIMEOUT;
+    bench.push(1);
+    let sent = bench.send();
+    assert!(bench.refuse(sent[0], ErrorCode::NoSpace).is_none(), "it is retried");
+    assert_eq!(bench.queue.next_wake(bench.now + Duration::from_secs(2)), Some(deadline));
+    assert_eq!(bench.queue.expire(deadline).len(), 1);
+    assert_eq!(bench.queue.next_wake(deadline), None, "the other partitions have later times");
+}

@@ -162,9 +162,9 @@ impl ProduceStreams {
             .collect()
     }
 
-    /// Returns the time by which the streams must be checked again, even if no event occurs.
-    pub(crate) fn next_wake(&self, silence_max: Duration) -> Option<Instant> {
+    /// Returns the time after `now` by which the streams must be checked again, even if no event occurs.
+    pub(crate) fn next_wake(&self, now: Instant, silence_max: Duration) -> Option<Instant> {
         let silent = self.streams.values().filter_map(ProduceStream::oldest).map(|oldest| oldest + silence_max);
-        silent.chain(self.failing.values().map(|failing| failing.retry_at)).min()
+        silent.chain(self.failing.values().map(|failing| failing.retry_at)).filter(|wake| *wake > now).min()
     }
 }

@@ -174,9 +174,9 @@ impl Sender {
             self.identities.want(now);
         }
         self.report_progress(remaining);
-        let queues = self.routes.values().filter_map(|(route, _)| route.queue.next_wake()).min();
+        let queues = self.routes.values().filter_map(|(route, _)| route.queue.next_wake(now)).min();
         let identifies = self.identities.next_wake().filter(|_| wants_identity);
-        let streams = self.streams.next_wake(self.silence_max());
+        let streams = self.streams.next_wake(now, self.silence_max());
         // Skip wake-up times that have already passed. Any work due at such a time is either done or currently
         // blocked. Waking up for it again would cause a busy loop.
         let wakes = [remaining.wake, turns, queues, identifies, streams];
