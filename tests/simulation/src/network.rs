@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
@@ -23,6 +24,9 @@ use turmoil::net::{TcpListener, TcpStream};
 use crate::firewall::{Filter, Firewall};
 use crate::kernel::{Kernel, Socket};
 use crate::seeded_random::SeededRandom;
+
+/// A kernel repeats an unanswered request for a connection after this time.
+const SYN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// gRPC port on every machine.
 pub(crate) const GRPC_PORT: u16 = 7400;
@@ -166,15 +170,20 @@ impl SimNetwork {
         if filter.drops(1) {
             return std::future::pending().await;
         }
-        let connected = match &self.kernel {
-            Some(kernel) => kernel.connect(host, port).await.map(SimStream::from),
-            None => TcpStream::connect((host, port)).await.map(SimStream::from),
-        };
-        let stream = match connected {
-            Ok(stream) => SimStream { filter, ..stream },
-            // Some routers report an unreachable host, while others silently drop the packets.
-            Err(_) if self.chance.one_in(2) => std::future::pending().await,
-            Err(error) => return Err(error),
+        let mut is_silent = None;
+        let stream = loop {
+            let connected = match &self.kernel {
+                Some(kernel) => kernel.connect(host, port).await.map(SimStream::from),
+                None => TcpStream::connect((host, port)).await.map(SimStream::from),
+            };
+            match connected {
+                Ok(stream) => break SimStream { filter, ..stream },
+                // Some routers report an unreachable host, while others silently drop the packets.
+                Err(_) if *is_silent.get_or_insert_with(|| self.chance.one_in(2)) => {
+                    tokio::time::sleep(SYN_INTERVAL).await;
+                }
+                Err(error) => return Err(error),
+            }
         };
         let io = match &self.identity {
             Identity::None => return Ok(Box::new(stream)),
