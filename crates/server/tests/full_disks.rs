@@ -95,13 +95,13 @@ impl Stage {
 
     /// Returns the error code if the record is not acknowledged.
     async fn write(&self) -> Result<(), String> {
-        self.write_to(EVENTS).await
+        self.write_to(EVENTS, 0).await
     }
 
-    async fn write_to(&self, topic: &str) -> Result<(), String> {
+    async fn write_to(&self, topic: &str, partition: u32) -> Result<(), String> {
         let mut builder = BatchBuilder::new();
         builder.append(None, Some(&vec![7; RECORD_BYTES]), &[], self.cluster.now()).expect("fits");
-        let request = produce(topic, 0, builder.build().expect("not empty").into_bytes());
+        let request = produce(topic, partition, builder.build().expect("not empty").into_bytes());
         let written = self.node().log().produce(v1::ProduceRequest { timeout_ms: 5000, ..request }).await;
         written.map(drop).map_err(|status| code(&status))
     }
@@ -242,8 +242,9 @@ async fn a_message_that_stays_unfinished_does_not_keep_a_drained_queue_on_full_d
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_small_disk_has_segments_that_a_retention_by_size_can_delete() {
+/// Stores `records` in each partition of a topic with the default `segment.bytes`, on disks of 400 MiB. A retention by
+/// size must then free at least half of them.
+async fn assert_retention_by_size_frees_half(partitions: u32, records: usize) {
     let (cluster, nodes) = SimulatedCluster::start_with(small_journal).await;
     let mut stage = Stage { cluster, nodes: (1..).zip(nodes).collect(), remedy: Remedy::Retention };
     for id in 1..=3 {
@@ -251,15 +252,26 @@ async fn a_small_disk_has_segments_that_a_retention_by_size_can_delete() {
         stage.restart(id).await;
     }
     until_healthy_at(stage.node().admin(), 3).await;
-    stage.node().create(EVENTS, 1).await;
-    for _ in 0..STORED_RECORDS {
-        eventually("a record is stored", async || stage.write().await.is_ok()).await;
+    stage.node().create(EVENTS, partitions).await;
+    for partition in (0..partitions).flat_map(|partition| std::iter::repeat_n(partition, records)) {
+        eventually("a record is stored", async || stage.write_to(EVENTS, partition).await.is_ok()).await;
     }
-    stage.apply_remedy().await;
+    let stored = stage.cluster.segment_bytes(1);
+    stage.set(EVENTS, "retention.bytes", "100000").await;
     let wait = Wait::within(FREED_WITHIN, "the older half is deleted");
-    while (1..=3).any(|id| stage.cluster.segment_bytes(id) > 16 * MIB) {
+    while (1..=3).any(|id| stage.cluster.segment_bytes(id) > stored / 2) {
         wait.pause().await.expect("in time");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_disk_has_segments_that_a_retention_by_size_can_delete() {
+    assert_retention_by_size_frees_half(1, STORED_RECORDS).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disk_with_many_partitions_has_segments_that_a_retention_by_size_can_delete() {
+    assert_retention_by_size_frees_half(24, 12).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -341,10 +353,10 @@ async fn partitions_that_cannot_commit_do_not_delay_the_retention_of_another() {
     for topic in stuck {
         stage.node().create(topic, 1).await;
         stage.lead_on_first_node(topic).await;
-        stage.write_to(topic).await.expect("there is room");
+        stage.write_to(topic, 0).await.expect("there is room");
     }
     stage.shrink(&[2, 3], Cause::OtherProgram);
-    futures_util::future::join_all(stuck.map(|topic| stage.write_to(topic))).await;
+    futures_util::future::join_all(stuck.map(|topic| stage.write_to(topic, 0))).await;
     for topic in stuck {
         stage.set(topic, "retention.ms", "1").await;
     }

@@ -223,7 +223,7 @@ impl LocalReplicas {
         let logs: Vec<_> = local.partitions.values().filter_map(log_of).collect();
         // A log may be waiting for the disk, and every request needs this lock.
         drop(topics);
-        logs.iter().for_each(|log| log.set_options(partition_log_options(&topic.config, self.host.store())));
+        logs.iter().for_each(|log| log.set_options(partition_log_options(&topic.config)));
     }
 
     /// Stops all replicas of a topic but keeps their data.

@@ -23,8 +23,6 @@ pub(crate) const INODE_RESERVE: u64 = 384;
 /// A disk on which no reservation has failed for this long needs to free only a part of its size to count as free again.
 const REFUSAL_LASTS: Duration = Duration::from_secs(10);
 const SMALL_DISK_DIVISOR: u64 = 8;
-/// A disk of 32 GiB or more has segments of the default size.
-const SEGMENTS_PER_DISK_MIN: u64 = 32;
 
 /// The part of the disk's free space that a write may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -75,12 +73,6 @@ impl FreeSpace {
 }
 
 impl Store {
-    /// Returns the size that no segment should exceed. Only whole segments are deleted, so on a small disk, one of the usual
-    /// size could hold all that retention has to free.
-    pub fn segment_bytes_max(&self) -> u64 {
-        (self.services.disk_bytes / SEGMENTS_PER_DISK_MIN).max(BATCH_BYTES_MAX as u64)
-    }
-
     /// Returns what the disk of the data directory lacks, if it counts as full. A disk that cannot be measured does not.
     /// Blocks on disk I/O.
     ///

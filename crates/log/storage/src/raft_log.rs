@@ -73,7 +73,7 @@ use crate::entry::{Entry, LogId, Vote};
 use crate::history::{FileName, Folder, History, HistoryManifest};
 use crate::journal::frame::{Change, Frame};
 use crate::journal::{Completion, Journal, JournalError, Submission};
-use crate::segment::{KeptFiles, SegmentManifest, SegmentedLog};
+use crate::segment::{DiskShare, KeptFiles, SegmentManifest, SegmentedLog};
 use crate::watermarks::Watermarks;
 
 /// Resources shared by all Raft logs on a node.
@@ -84,8 +84,8 @@ pub(crate) struct Services {
     pub(crate) journal_directory: PathBuf,
     /// The node's journal. Not set until recovery is complete, and never set in a read-only store.
     pub(crate) journal: Arc<OnceLock<Journal>>,
-    /// Size of the disk when the store was opened.
-    pub(crate) disk_bytes: u64,
+    /// Made of the size that the disk had when the store was opened.
+    pub(crate) disk_share: Arc<DiskShare>,
     /// When a reservation last failed for lack of space. Cleared once the disk has enough free space again.
     pub(crate) refused_at: Arc<Mutex<Option<tokio::time::Instant>>>,
 }
@@ -209,6 +209,10 @@ pub struct RaftLog {
 impl RaftLog {
     pub(crate) fn open(initial: InitialState, services: Services) -> Arc<Self> {
         let high_watermark = initial.segments.as_ref().map_or(Offset::ZERO, |segments| segments.next_offset());
+        initial
+            .segments
+            .iter()
+            .for_each(|segments| segments.share_disk(DiskShare::clone(&services.disk_share)));
         let unopened = initial.manifest.filter(|_| initial.segments.is_none());
         let folder = Folder::new(Arc::clone(&services.disk), initial.id);
         let history = History::open(folder, initial.history, initial.history_files);

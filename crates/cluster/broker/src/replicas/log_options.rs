@@ -1,19 +1,19 @@
 //! Converts topic settings to the storage options of partition logs.
 
-use highwater_storage::{Durability as LogDurability, RaftLogOptions, SegmentOptions, Store};
+use highwater_storage::{Durability as LogDurability, RaftLogOptions, SegmentOptions};
 use highwater_types::{Durability, TopicConfig};
 
 /// Local retention deletes whole segments, and a new replica copies whole segments.
 const TIERED_SEGMENT_BYTES_MAX: u64 = 128 << 20;
 
 /// Returns the log options for partitions other than consumer group shards.
-pub(super) fn partition_log_options(config: &TopicConfig, store: &Store) -> RaftLogOptions {
+pub(super) fn partition_log_options(config: &TopicConfig) -> RaftLogOptions {
     RaftLogOptions {
         durability: match config.durability {
             Durability::Fsync => LogDurability::Fsync,
             Durability::Memory => LogDurability::Memory,
         },
-        segments: Some(segment_options(config, store.segment_bytes_max())),
+        segments: Some(segment_options(config)),
     }
 }
 
@@ -24,8 +24,8 @@ pub(super) fn shard_log_options() -> RaftLogOptions {
 }
 
 /// Returns the segment options: when to start a new segment, and how densely to index it.
-fn segment_options(config: &TopicConfig, bytes_max: u64) -> SegmentOptions {
-    let bytes_max = if config.is_tiered() { bytes_max.min(TIERED_SEGMENT_BYTES_MAX) } else { bytes_max };
+fn segment_options(config: &TopicConfig) -> SegmentOptions {
+    let bytes_max = if config.is_tiered() { TIERED_SEGMENT_BYTES_MAX } else { u64::MAX };
     SegmentOptions {
         segment_bytes: config.segment_bytes.min(bytes_max),
         segment_ms: config.segment_ms,

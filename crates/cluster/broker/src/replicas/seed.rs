@@ -51,10 +51,7 @@ impl LocalReplicas {
         let entry = point.entry(PartitionId { topic: source.topic, ..id }).unwrap_or(&empty);
         let (options, seed) = match topic.name.as_str() {
             GROUPS_TOPIC => (shard_log_options(), shard_seed(&point, entry, source.with_cluster)),
-            _ => (
-                partition_log_options(&topic.config, self.host.store()),
-                restored_seed(entry, source.term_after(entry.term)),
-            ),
+            _ => (partition_log_options(&topic.config), restored_seed(entry, source.term_after(entry.term))),
         };
         let seed = seed.map_err(|error| failed(error.to_string()))?;
         self.host.seed_group(group, options, voters, seed).await.map_err(|error| StartFailure::new(&error))

@@ -141,7 +141,7 @@ impl LocalReplicas {
                 false => self.is_deleted(id.topic).await,
             }
         };
-        let options = partition_log_options(&topic.config, self.host.store());
+        let options = partition_log_options(&topic.config);
         let group = self.start_group(id, placed, origin, options, Box::new(applier), is_deleted).await?;
         if topic.name.as_str() == STRAGGLERS_TOPIC {
             group.let_batches_use_reserve();

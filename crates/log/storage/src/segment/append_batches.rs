@@ -247,8 +247,7 @@ fn batches_that_fit(writer: &mut Writer, extent: &Extent, batches: &[Append<'_>]
     let mut size = extent.size;
     let fits = batches.iter().take(BATCHES_PER_WRITE_MAX).take_while(|append| {
         size += append.batch.size_in_bytes() as u64;
-        size <= writer.options.segment_bytes
-            && append.batch.next_offset().0 - extent.base.0 <= SEGMENT_OFFSETS_MAX
+        size <= writer.segment_bytes() && append.batch.next_offset().0 - extent.base.0 <= SEGMENT_OFFSETS_MAX
     });
     let fitting = &batches[..fits.count()];
     writer.count_within_span(extent, fitting.iter().map(|append| append.batch)).max(1)

@@ -123,10 +123,8 @@ impl SegmentedLog {
         if needed <= writer.allocated {
             return Ok(());
         }
-        let doubled = writer
-            .allocated
-            .saturating_mul(2)
-            .clamp(FIRST_BYTES, writer.options.segment_bytes.max(FIRST_BYTES));
+        let doubled =
+            writer.allocated.saturating_mul(2).clamp(FIRST_BYTES, writer.segment_bytes().max(FIRST_BYTES));
         // One partition must not take the reserve from all others, nor get space there for later records.
         let is_last_room = matches!(usable, FreeSpace::MostOfReserve | FreeSpace::AlmostAll);
         let wanted = if is_last_room { needed } else { needed.max(doubled) };

@@ -1,8 +1,8 @@
 //! Decides when a log rolls. Rolling seals the active segment and starts the next one.
 //!
 //! A log rolls in these cases:
-//! - The next batch would make the active segment larger than `segment.bytes`, or exceed the maximum number of
-//!   offsets per segment.
+//! - The next batch would make the active segment larger than `segment.bytes` or than [the disk
+//!   allows](super::size_limit), or exceed the maximum number of offsets per segment.
 //! - The segment's first batch is older than `segment.ms`.
 //! - The next batch is `segment.ms` newer than the segment's first by their timestamps, and has not expired. A replica
 //!   that copies a week of records in a minute would otherwise keep them in one segment, for another week.
@@ -106,7 +106,7 @@ impl SegmentedLog {
             writer.span_start = Some(timestamp);
         }
         let full = extent.size > 0
-            && (extent.size + size > writer.options.segment_bytes
+            && (extent.size + size > writer.segment_bytes()
                 || batch.next_offset().0 - extent.base.0 > SEGMENT_OFFSETS_MAX
                 || (is_beyond_span && !has_expired)
                 || is_expired(writer, extent, now));
@@ -164,6 +164,7 @@ impl SegmentedLog {
         if let Some(sealed) = sealed {
             give_back(&sealed, writer.allocated);
         }
+        writer.earlier_bytes = self.size_bytes();
         writer.allocated = allocated;
         writer.indexed_at = Some(0);
         writer.span_start = None;

@@ -21,6 +21,7 @@ use super::map_budget::MapBudget;
 use super::run_table::{LocatedBatch, RunTable};
 use super::segment_file::Segment;
 use super::segment_view::SegmentView;
+use super::size_limit::DiskShare;
 use super::staging::Staging;
 use super::sync_segments::Durability;
 use crate::disk::{Disk, DiskMutex};
@@ -85,6 +86,10 @@ pub struct SegmentedLog {
 /// State used only by the writer.
 pub(crate) struct Writer {
     pub(crate) options: SegmentOptions,
+    /// `None` for a log outside a store.
+    disk_share: Option<DiskShare>,
+    /// Size of the segments before the active one, when that was started.
+    pub(super) earlier_bytes: u64,
     /// Disk space allocated to the active segment's file, in bytes.
     pub(crate) allocated: u64,
     /// Position of the last index entry in the active segment. `None` if unknown, for example after opening
@@ -99,6 +104,14 @@ pub(crate) struct Writer {
     pub(crate) read_only: bool,
     /// Whether a roll has had to wait for staged batches. No further ones are staged until the log has rolled.
     pub(crate) is_roll_postponed: bool,
+}
+
+impl Writer {
+    /// Returns the size that the active segment should not exceed.
+    pub(super) fn segment_bytes(&self) -> u64 {
+        let allowed = self.disk_share.as_ref().map(|share| share.segment_bytes_max(self.earlier_bytes));
+        self.options.segment_bytes.min(allowed.unwrap_or(u64::MAX))
+    }
 }
 
 /// State visible to readers.
@@ -137,6 +150,10 @@ impl Published {
     /// Returns the segment that accepts appends, if any.
     pub(crate) fn active(&self) -> Option<&PublishedSegment> {
         self.segments.last().filter(|last| !last.extent.sealed)
+    }
+
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.segments.iter().map(|published| published.extent.size).sum()
     }
 
     pub(crate) fn start_offset(&self) -> Offset {
@@ -197,6 +214,8 @@ impl SegmentedLog {
         let durability = Arc::new(Durability::new(Arc::clone(&disk), dir.clone()));
         let writer = Writer {
             options,
+            disk_share: None,
+            earlier_bytes: published.size_bytes() - allocated,
             allocated,
             indexed_at: None,
             span_start: None,
@@ -226,6 +245,11 @@ impl SegmentedLog {
     pub fn set_options(&self, options: SegmentOptions) {
         options.check();
         self.writer.lock().options = options;
+    }
+
+    /// Limits the size of segments by the log's share of the disk.
+    pub(crate) fn share_disk(&self, share: DiskShare) {
+        self.writer.lock().disk_share = Some(share);
     }
 
     /// Returns the disk that stores the log's files.
@@ -266,7 +290,7 @@ impl SegmentedLog {
     /// Returns the total size of all batches, in bytes.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
-        self.published.read().segments.iter().map(|published| published.extent.size).sum()
+        self.published.read().size_bytes()
     }
 
     /// Returns the Raft index and term of the last batch ever appended, even if retention has removed it.

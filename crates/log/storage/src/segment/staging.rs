@@ -129,7 +129,7 @@ impl SegmentedLog {
             "staging offset {offset} at position {start} would overwrite a part of {extent:?}"
         );
         let end = start + total_bytes(new);
-        let fits = end <= writer.options.segment_bytes
+        let fits = end <= writer.segment_bytes()
             && new.last()?.batch.next_offset().0 - extent.base.0 <= SEGMENT_OFFSETS_MAX
             && writer.count_within_span(&extent, new.iter().map(|append| append.batch)) == new.len();
         if writer.is_roll_postponed || !fits || new.first()?.batch.base_offset() != offset {

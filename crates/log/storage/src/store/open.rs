@@ -20,6 +20,7 @@ use crate::disk::{Disk, DiskThreads};
 use crate::journal::{Journal, JournalOptions, Position, Progress, RecoveryFile, ResumePoint};
 use crate::layout;
 use crate::raft_log::{InitialState, RaftLog, Services};
+use crate::segment::DiskShare;
 use crate::segment::{KeptFiles, MapBudget, SegmentedLog};
 
 /// Options for opening a store.
@@ -196,7 +197,7 @@ impl Store {
 fn services_without_journal(disk: Arc<dyn Disk>) -> Services {
     Services {
         threads: Arc::new(DiskThreads::new(&*disk)),
-        disk_bytes: disk.total_bytes().unwrap_or(u64::MAX),
+        disk_share: Arc::new(DiskShare::new(disk.total_bytes().unwrap_or(u64::MAX))),
         disk,
         journal_directory: PathBuf::from(layout::JOURNAL),
         journal: Arc::default(),
