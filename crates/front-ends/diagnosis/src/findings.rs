@@ -418,7 +418,7 @@ fn full_disk(node: &NodeView) -> Option<Finding> {
     }
     let id = node.node_id;
     let message = format!(
-        "the disk of node {id} has only its reserve of {} left: the node rejects records",
+        "the disk of node {id} has no more than its reserve of {} left: the node rejects records",
         bytes(DISK_RESERVE_BYTES)
     );
     let next = "other nodes lead its partitions where they can; free some space, shorten a topic's retention with \

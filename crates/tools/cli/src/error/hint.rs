@@ -216,7 +216,9 @@ fn code_hint(code: ErrorCode) -> Option<&'static str> {
             "this resolves itself once another replica becomes the leader; `highwater cluster status` shows \
              whether too many nodes are down"
         }
-        ErrorCode::NoSpace => "free disk space on the node; it then accepts records again automatically",
+        ErrorCode::NoSpace => {
+            "`highwater cluster status` says which disk lacks space or inodes; the node accepts records again once it has them"
+        }
         _ => return None,
     })
 }
