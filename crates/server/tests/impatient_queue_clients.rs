@@ -73,15 +73,15 @@ impl Scene {
         until_length(&mut self.queues(), "jobs", 1, 0).await;
     }
 
-    /// Leases the job, and returns the call that rejects it.
-    async fn lease_job(&self) -> impl Future<Output = ()> + use<> {
+    /// Leases the job, and returns a function that rejects it.
+    async fn lease_job(&self) -> impl AsyncFn() + use<> {
         let mut work = WorkServiceClient::new(self.node.channel());
         let take = v1::TakeRequest { queue: "jobs".to_owned(), ..Default::default() };
         let receipts = vec![work.take(take).await.expect("taken").into_inner().messages.remove(0).receipt];
         let outcome = v1::Outcome::Reject.into();
         let reject = v1::SettleRequest { queue: "jobs".to_owned(), receipts, outcome, ..Default::default() };
-        async move {
-            work.settle(reject).await.expect("rejected");
+        async move || {
+            work.clone().settle(reject.clone()).await.expect("rejected");
         }
     }
 
@@ -96,8 +96,38 @@ impl Scene {
 fn an_abandoned_rejection_leaves_either_the_message_or_its_dead_letter() {
     during_each_sync(async |scene: Scene| {
         scene.put_job().await;
-        scene.give_up_on(scene.lease_job().await).await;
+        scene.give_up_on((scene.lease_job().await)()).await;
         scene.assert_job_exists_once().await;
+    });
+}
+
+#[test]
+fn the_retry_of_an_abandoned_rejection_stores_no_second_dead_letter() {
+    during_each_sync(async |scene: Scene| {
+        scene.put_job().await;
+        let reject = scene.lease_job().await;
+        scene.give_up_on(reject()).await;
+        reject().await;
+        scene.assert_job_exists_once().await;
+    });
+}
+
+#[test]
+fn an_abandoned_get_of_the_management_api_stores_one_dead_letter_of_an_expired_message() {
+    during_each_sync(async |scene: Scene| {
+        scene.put_job().await;
+        // Behind a message that does not expire, only a delivery finds that this one has.
+        let messages = vec![v1::NewQueueMessage { ttl_ms: Some(1), ..Default::default() }];
+        let request = v1::PutMessagesRequest { queue: "jobs".to_owned(), messages, ..Default::default() };
+        scene.queues().put_messages(request).await.expect("stored");
+        scene.let_settle().await;
+        let body = r#"{"count": 2, "ackmode": "ack_requeue_true", "encoding": "auto"}"#;
+        let get = || scene.node.send(HttpRequest::post("/api/queues/%2F/jobs/get", body));
+        scene.give_up_on(get()).await;
+        scene.let_settle().await;
+        get().await;
+        scene.let_settle().await;
+        assert_eq!(scene.length("dead").await, (1, 0), "after {:?}", scene.patience);
     });
 }
 
@@ -115,17 +145,25 @@ fn an_abandoned_rejection_of_the_management_api_leaves_either_the_message_or_its
 fn an_abandoned_redrive_leaves_no_message_in_both_queues() {
     during_each_sync(async |scene: Scene| {
         scene.put_job().await;
-        scene.lease_job().await.await;
+        (scene.lease_job().await)().await;
         let redrive = v1::RedriveQueueRequest { name: "dead".to_owned(), ..Default::default() };
         scene.give_up_on(scene.queues().redrive_queue(redrive)).await;
         scene.assert_job_exists_once().await;
     });
 }
 
+/// Like [`during_each_sync`], for a plain queue and for an ordered one. The scenario gets the queue's `order_by`.
+fn with_each_order(scenario: impl AsyncFn(Scene, &str)) {
+    for order_by in ["", "routing-key"] {
+        during_each_sync(async |scene: Scene| scenario(scene, order_by).await);
+    }
+}
+
 /// The queue "jobs" has room for one message. Of two publishers, the first gives up.
-async fn assert_limit_holds(scene: &Scene, publish: impl AsyncFn()) {
+async fn assert_limit_holds(scene: &Scene, order_by: &str, publish: impl AsyncFn()) {
     let request = v1::CreateQueueRequest {
         name: "jobs".to_owned(),
+        order_by: order_by.to_owned(),
         max_messages: Some(1),
         overflow: v1::QueueOverflow::RejectNew.into(),
         ..Default::default()
@@ -145,37 +183,41 @@ async fn assert_limit_holds(scene: &Scene, publish: impl AsyncFn()) {
     sleep(Duration::from_millis(SYNC_MS / 10)).await;
     publish().await;
     scene.let_settle().await;
-    assert_eq!(scene.length("jobs").await, (1, 0), "after {:?}", scene.patience);
+    assert_eq!(scene.length("jobs").await, (1, 0), "by '{order_by}', after {:?}", scene.patience);
 }
 
 #[test]
 fn an_abandoned_put_keeps_its_place_in_a_limited_queue() {
-    during_each_sync(async |scene: Scene| {
+    with_each_order(async |scene: Scene, order_by: &str| {
         let messages = vec![v1::NewQueueMessage::default()];
         let request = v1::PutMessagesRequest { queue: "jobs".to_owned(), messages, ..Default::default() };
-        assert_limit_holds(&scene, async || drop(scene.queues().put_messages(request.clone()).await)).await;
+        assert_limit_holds(&scene, order_by, async || drop(scene.queues().put_messages(request.clone()).await))
+            .await;
     });
 }
 
 #[test]
 fn an_abandoned_publication_keeps_its_place_in_a_limited_queue() {
-    during_each_sync(async |scene: Scene| {
+    with_each_order(async |scene: Scene, order_by: &str| {
         let request = v1::PublishMessagesRequest {
             exchange: "events".to_owned(),
             routing_key: "key".to_owned(),
             messages: vec![v1::NewQueueMessage::default()],
             ..Default::default()
         };
-        assert_limit_holds(&scene, async || drop(scene.queues().publish_messages(request.clone()).await)).await;
+        assert_limit_holds(&scene, order_by, async || {
+            drop(scene.queues().publish_messages(request.clone()).await)
+        })
+        .await;
     });
 }
 
 #[test]
 fn an_abandoned_publication_of_the_management_api_keeps_its_place_in_a_limited_queue() {
-    during_each_sync(async |scene: Scene| {
+    with_each_order(async |scene: Scene, order_by: &str| {
         let body = r#"{"routing_key": "key", "properties": {}, "payload": "a", "payload_encoding": "string"}"#;
         let request = || HttpRequest::post("/api/exchanges/%2F/events/publish", body);
-        assert_limit_holds(&scene, async || drop(scene.node.send(request()).await)).await;
+        assert_limit_holds(&scene, order_by, async || drop(scene.node.send(request()).await)).await;
     });
 }
 
@@ -219,6 +261,19 @@ fn an_abandoned_change_of_one_limit_is_not_undone_by_the_change_of_another() {
         scene.let_settle().await;
         let (_, limits) = scene.node.http("/api/vhost-limits/%2F").await;
         assert!(limits.contains("max-queues") && limits.contains("max-connections"), "{limits}");
+    });
+}
+
+#[test]
+fn the_protection_of_a_host_does_not_undo_an_abandoned_change_of_its_description() {
+    during_each_sync(async |scene: Scene| {
+        assert_eq!(scene.node.send(HttpRequest::put("/api/vhosts/shop", "")).await.0, 201);
+        let describe = HttpRequest::put("/api/vhosts/shop", r#"{"description": "for orders"}"#);
+        scene.give_up_on(scene.node.send(describe)).await;
+        assert_eq!(scene.node.send(HttpRequest::post("/api/vhosts/shop/deletion/protection", "")).await.0, 204);
+        scene.let_settle().await;
+        let (_, host) = scene.node.http("/api/vhosts/shop").await;
+        assert!(host.contains("for orders") && host.contains(r#""protected_from_deletion":true"#), "{host}");
     });
 }
 

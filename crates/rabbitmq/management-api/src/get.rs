@@ -97,9 +97,13 @@ async fn take(
     while deliveries.len() < count
         && let Some(message) = session.take_one(queue).await?
     {
+        let body_bytes = message.body_bytes();
         let Some(delivery) = deliverer.open(queue, message, true).await? else {
-            // A dead letter holds its place in the queue until it is stored.
-            deliverer.dead_letters.flush().await?;
+            // A dead letter holds its place in the queue until it is stored, and then must leave the queue.
+            let mut dead_letters =
+                std::mem::replace(&mut deliverer.dead_letters, session.deliverer().dead_letters);
+            let store = async move { dead_letters.flush().await };
+            call.api.engine.detached().run_to_end(body_bytes, Box::pin(store)).await?;
             continue;
         };
         let size = content_bytes(&delivery.message.content);

@@ -54,9 +54,7 @@ async fn store(management: ManagementSession, rights: Rights, host: Value) -> Ou
 }
 
 pub(crate) async fn protect(call: &Call, is_protected: bool) -> Outcome {
-    let mut host = Object::of_host(&*call.host().await?).to_json();
-    host["protected_from_deletion"] = is_protected.into();
-    call.management.put(Object::read(Kind::Host, &host)?).await?;
+    call.management.protect_host(&call.host().await?.name, is_protected).await?;
     Ok(Reply::done())
 }
 

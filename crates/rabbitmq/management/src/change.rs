@@ -7,7 +7,7 @@ use highwater_broker::{AccessRecords, BrokerError};
 use highwater_definitions::{Change, HostLimits, Key, Kind, Object, Outcome, Plan, Problems};
 use highwater_gateway::to;
 use highwater_queues::QueueDeclaration;
-use highwater_routing::{HostChange, PolicyKind, RoutingChange, VirtualHost, VirtualHosts};
+use highwater_routing::{HostChange, HostName, PolicyKind, RoutingChange, VirtualHost, VirtualHosts};
 use highwater_types::wording::escaped;
 
 use crate::session::Answer;
@@ -34,6 +34,16 @@ impl ManagementSession {
             let (session, limit) = (self.clone(), limit.to_owned());
             self.in_turn(Box::pin(async move { session.store_limit(&owner, &limit, value).await })).await
         })
+    }
+
+    /// Sets whether a host is protected from deletion, and keeps its other settings.
+    pub fn protect_host(&self, host: &HostName, is_protected: bool) -> Answer<'_, ()> {
+        let (session, key) = (self.clone(), Key::new(Kind::Host, host, ""));
+        Box::pin(self.in_turn(Box::pin(async move {
+            let mut json = session.get(&key).await?.to_json();
+            json["protected_from_deletion"] = is_protected.into();
+            session.store(Object::read(Kind::Host, &json)?).await.map(drop)
+        })))
     }
 
     async fn store_limit(&self, owner: &Key, limit: &str, value: Option<i64>) -> Result<(), ManagementError> {

@@ -60,6 +60,13 @@ pub struct Message {
     pub(crate) held: Held,
 }
 
+impl Message {
+    /// Returns the size of the stored body.
+    pub fn body_bytes(&self) -> usize {
+        self.record.value.as_ref().map_or(0, |body| body.len())
+    }
+}
+
 /// Messages that are passed to the client's task together. Passing each one on its own would cost a switch between tasks
 /// and a write to the client's connection.
 pub(crate) type Batch = Result<Vec<Message>, BrokerError>;

@@ -25,6 +25,7 @@ use prost::Message as _;
 
 use crate::engine::READ_BYTES;
 use crate::leader_calls::{append_records, read_past_gaps};
+use crate::length_limit::Reservations;
 use crate::{QueueEngine, QueueTopic};
 
 /// In level n, a message waits for this time multiplied by 2^n. In level 0, it waits for the rest of its delay instead. When
@@ -147,8 +148,20 @@ impl QueueEngine {
         records: Vec<v1::Record>,
         timeout: Duration,
     ) -> Result<(), BrokerError> {
+        self.append_into(topic, records, &Reservations::default(), timeout).await
+    }
+
+    /// Like [`QueueEngine::append`], for messages with places under a length limit. If the future is dropped, an ordered
+    /// queue keeps the places until the outcome is known. For other queues, the caller lets the future run to its end.
+    pub(crate) async fn append_into(
+        &self,
+        topic: &QueueTopic,
+        records: Vec<v1::Record>,
+        places: &Reservations,
+        timeout: Duration,
+    ) -> Result<(), BrokerError> {
         if topic.is_ordered {
-            return Box::pin(self.append_once(topic, records, timeout)).await;
+            return Box::pin(self.append_once(topic, records, places, timeout)).await;
         }
         append_records(&self.0.broker, &self.0.forwarding, topic, records, timeout).await.map(drop)
     }

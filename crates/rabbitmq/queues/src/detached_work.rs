@@ -44,6 +44,20 @@ impl DetachedWork {
         })
         .await
     }
+
+    /// Runs `work`. If the returned future is dropped halfway, so is the work, and a new task runs `follow_up` instead,
+    /// under the conditions of [`DetachedWork::run_to_end`].
+    pub(crate) async fn run_or_follow_up<T>(
+        &self,
+        work: impl Future<Output = T>,
+        bytes: usize,
+        follow_up: BoxFuture<'static, ()>,
+    ) -> T {
+        let mut unfinished = Unfinished { detached: self, bytes, work: Some(follow_up) };
+        let outcome = work.await;
+        unfinished.work = None;
+        outcome
+    }
 }
 
 struct Unfinished<'a, T: Send + 'static> {

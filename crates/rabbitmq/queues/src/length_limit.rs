@@ -60,6 +60,23 @@ impl Drop for Reservation {
     }
 }
 
+/// The places of the messages of one append. They are free again when the last clone is dropped.
+#[derive(Default, Clone)]
+pub(crate) struct Reservations(Option<Arc<[Reservation]>>);
+
+impl From<Vec<Reservation>> for Reservations {
+    fn from(places: Vec<Reservation>) -> Self {
+        Self(places.iter().any(|place| place.0.is_some()).then(|| places.into()))
+    }
+}
+
+impl Reservations {
+    /// Returns true if the queue has no limit that needs places.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+}
+
 /// Returns whether a queue rejects messages above its maximum length.
 pub(crate) fn rejects_messages(options: &QueueOptions) -> bool {
     options.overflow != Overflow::DropHead && (options.messages_max.is_some() || options.bytes_max.is_some())

@@ -11,6 +11,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_broker::BrokerError;
 use highwater_gateway::calls::write::append_as_node;
 use highwater_proto::internal::v1::{AppendBatchesRequest, PartitionBatch};
@@ -69,18 +70,13 @@ impl QueueEngine {
         records: Vec<v1::Record>,
         stamp: Stamp,
     ) -> Result<(), BrokerError> {
-        self.send_stamped(topic, records, stamp, None).await
+        self.send_stamped(topic, stamp.encode(records, self.0.broker.clock().latest())?, None).await
     }
 
-    /// Returns whether an earlier attempt has appended the records. Appends nothing.
-    pub(crate) async fn has_stamped(
-        &self,
-        topic: &QueueTopic,
-        records: Vec<v1::Record>,
-        stamp: Stamp,
-    ) -> Result<bool, BrokerError> {
+    /// Returns whether an earlier attempt has appended a stamped batch. Waits for one that is under way, and appends nothing.
+    pub(crate) async fn has_batch(&self, topic: &QueueTopic, batch: Bytes) -> Result<bool, BrokerError> {
         // No log ends at this offset, and a leader looks for a duplicate before it checks that.
-        match self.send_stamped(topic, records, stamp, Some(i64::MAX)).await {
+        match self.send_stamped(topic, batch, Some(i64::MAX)).await {
             Err(error) if error.code == ErrorCode::OffsetMismatch => Ok(false),
             outcome => outcome.map(|()| true),
         }
@@ -89,12 +85,10 @@ impl QueueEngine {
     async fn send_stamped(
         &self,
         topic: &QueueTopic,
-        records: Vec<v1::Record>,
-        stamp: Stamp,
+        batch: Bytes,
         expected_offset: Option<i64>,
     ) -> Result<(), BrokerError> {
         let (broker, forwarding) = (&self.0.broker, &self.0.forwarding);
-        let batch = stamp.encode(records, broker.clock().latest())?;
         let request = AppendBatchesRequest {
             topic: topic.name.to_string(),
             topic_id: topic.id.to_string(),

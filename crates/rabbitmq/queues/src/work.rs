@@ -2,6 +2,7 @@
 
 mod line;
 mod receipt;
+mod rejections;
 mod selection;
 mod settle;
 mod take;
@@ -22,6 +23,7 @@ use crate::{QueueGrant, QueueSession, QueueTopic, RulesByOffset};
 
 pub(crate) use self::line::WorkerLine;
 pub use self::receipt::is_receipt;
+pub(crate) use self::rejections::Rejections;
 
 /// Maximum number of messages in one call. They fit into one response of the coordinator.
 const MESSAGES_MAX: u32 = 1000;

@@ -90,18 +90,19 @@ impl QueueSession {
     /// Goes on if the client goes away, so that the messages keep their places, and reach all of their queues.
     async fn store_to_end(&self, topic: QueueTopic, batch: Batch) -> Result<(), BrokerError> {
         if !topic.may_append_late() {
-            return self.store_batch(&topic, &batch).await;
+            return self.store_batch(&topic, batch).await;
         }
         let bytes: usize = batch.records.iter().map(prost::Message::encoded_len).sum();
         let queues = self.clone();
-        let store = async move { queues.store_batch(&topic, &batch).await };
+        let store = async move { queues.store_batch(&topic, batch).await };
         self.engine.detached().run_to_end(bytes, Box::pin(store)).await
     }
 
     /// Stores the messages for one queue. Retries while the queue has no leader. Otherwise, the client would also publish
     /// them to the other queues again.
-    async fn store_batch(&self, topic: &QueueTopic, batch: &Batch) -> Result<(), BrokerError> {
-        let append = move || self.engine.append(topic, batch.records.clone(), STORE_TIMEOUT);
+    async fn store_batch(&self, topic: &QueueTopic, batch: Batch) -> Result<(), BrokerError> {
+        let (records, places) = (&batch.records, &batch.places.into());
+        let append = move || self.engine.append_into(topic, records.clone(), places, STORE_TIMEOUT);
         if let Err(error) = retry(STORE_TIMEOUT, append).await {
             // The queue may have been deleted in the meantime, for example because a program no longer handles events. The others
             // must get the messages nevertheless.

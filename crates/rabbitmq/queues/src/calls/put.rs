@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::{broker_error, full_queue};
 use crate::api_messages::{has_upkeep, new_record};
-use crate::length_limit::rejects_messages;
+use crate::length_limit::{Reservations, rejects_messages};
 use crate::message::{ROUTING_KEY, write_sender};
 use crate::ordered::Stamp;
 use crate::queue_writer::{first_token, stamp_of};
@@ -100,19 +100,17 @@ impl QueueSession {
             drop(places);
             // An earlier attempt of this very request may have filled the queue.
             let Some(stamp) = stamp else { return Err(full_queue(&request.queue)) };
-            if !self.engine.has_stamped(&topic, records, stamp).await? {
+            let batch = stamp.encode(records, self.broker.clock().latest())?;
+            if !self.engine.has_batch(&topic, batch).await? {
                 return Err(full_queue(&request.queue));
             }
         } else if rejects_messages(options) && (stamp.is_some() || topic.may_append_late()) {
             let bytes: usize = records.iter().map(prost::Message::encoded_len).sum();
             let (queues, topic) = (self.clone(), topic.clone());
-            let store = async move {
-                let _places = places;
-                queues.store(&topic, records, stamp).await
-            };
+            let store = async move { queues.store(&topic, records, stamp, places.into()).await };
             self.engine.detached().run_to_end(bytes, Box::pin(store)).await?;
         } else {
-            self.store(&topic, records, stamp).await?;
+            self.store(&topic, records, stamp, places.into()).await?;
         }
         if expires || has_upkeep(&queue.queue) {
             self.engine.note_growth(&topic);
@@ -125,10 +123,12 @@ impl QueueSession {
         topic: &QueueTopic,
         records: Vec<v1::Record>,
         stamp: Option<Stamp>,
+        places: Reservations,
     ) -> Result<(), BrokerError> {
+        let timeout = Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT);
         match stamp {
             Some(stamp) => self.engine.append_stamped(topic, records, stamp).await,
-            None => self.engine.append(topic, records, Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT)).await,
+            None => self.engine.append_into(topic, records, &places, timeout).await,
         }
     }
 
@@ -161,7 +161,7 @@ impl QueueSession {
         };
         let records = request.messages.into_iter().map(record).collect::<Result<Vec<_>, BrokerError>>()?;
         check_schemas(&self.broker, queue.queue.topic, &records).await?;
-        self.store(&level, records, stamp).await
+        self.store(&level, records, stamp, Reservations::default()).await
     }
 
     fn signed_record(

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::engine::LEADER_TIMEOUT;
 use crate::leader_calls::append_data;
+use crate::length_limit::Reservations;
 use crate::queue_log::RETRY_INTERVAL;
 use crate::{QueueEngine, QueueTopic, retry};
 
@@ -91,6 +92,7 @@ impl QueueEngine {
         &self,
         topic: &QueueTopic,
         records: Vec<v1::Record>,
+        places: &Reservations,
         timeout: Duration,
     ) -> Result<(), BrokerError> {
         let (shared, deadline) = (&*self.0, Instant::now() + timeout);
@@ -99,22 +101,18 @@ impl QueueEngine {
             Some(idle) => idle,
             None => self.new_producer().await?,
         };
-        let batch = producer.stamp(records.len()).batch(records, shared.broker.clock().latest())?;
-        let mut unknown = None;
-        let appended = loop {
-            let left = deadline.saturating_duration_since(Instant::now()).max(RETRY_INTERVAL);
-            let Err(error) = append_data(&shared.broker, &shared.forwarding, topic, batch.clone(), left).await
-            else {
-                break Ok(());
+        let batch = producer.stamp(records.len()).encode(records, shared.broker.clock().latest())?;
+        let append = self.append_until(topic, &batch, deadline);
+        let appended = if places.is_empty() {
+            append.await
+        } else {
+            // An abandoned append makes no further attempt, but the leader may have queued this one.
+            let (engine, topic, copy, places) = (self.clone(), topic.clone(), batch.clone(), places.clone());
+            let await_outcome = async move {
+                let _ = engine.has_batch(&topic, copy).await;
+                drop(places);
             };
-            if error.code == ErrorCode::Timeout {
-                unknown = Some(error.clone());
-            }
-            // Until an attempt may have succeeded, the caller can retry safely, also on another node.
-            if unknown.is_none() || !error.code.is_retriable() || Instant::now() >= deadline {
-                break Err(unknown.unwrap_or(error));
-            }
-            sleep(RETRY_INTERVAL).await;
+            self.detached().run_or_follow_up(append, batch.len(), Box::pin(await_outcome)).await
         };
         // In a new epoch, the producer begins at 0 in whichever queue is next.
         let mut idle = shared.idle_producers.lock();
@@ -122,5 +120,29 @@ impl QueueEngine {
             idle.push(producer);
         }
         appended
+    }
+
+    async fn append_until(
+        &self,
+        topic: &QueueTopic,
+        batch: &Bytes,
+        deadline: Instant,
+    ) -> Result<(), BrokerError> {
+        let (shared, mut unknown) = (&*self.0, None);
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now()).max(RETRY_INTERVAL);
+            let data = Data::Batch(batch.clone());
+            let Err(error) = append_data(&shared.broker, &shared.forwarding, topic, data, left).await else {
+                return Ok(());
+            };
+            if error.code == ErrorCode::Timeout {
+                unknown = Some(error.clone());
+            }
+            // Until an attempt may have succeeded, the caller can retry safely, also on another node.
+            if unknown.is_none() || !error.code.is_retriable() || Instant::now() >= deadline {
+                return Err(unknown.unwrap_or(error));
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
     }
 }

@@ -46,9 +46,14 @@ impl QueueSession {
             let ended = match v1::Outcome::try_from(outcome) {
                 Ok(v1::Outcome::Requeue) => queue.end(&leases, Outcome::Returned { delay }).await?,
                 Ok(v1::Outcome::Reject) => {
+                    let messages = leases.iter().map(|(offset, _)| (queue.topic.id, *offset)).collect();
+                    let rejection = self.engine.0.rejections.begin(messages).await;
                     // A message whose dead letter is stored must leave its queue.
                     let (bytes, leases) = (error.len() + size_of_val(leases.as_slice()), leases.clone());
-                    let reject = async move { queue.reject(&leases, error).await };
+                    let reject = async move {
+                        let _rejection = rejection;
+                        queue.reject(&leases, error).await
+                    };
                     self.engine.detached().run_to_end(bytes, Box::pin(reject)).await?
                 }
                 // A worker that has only forgotten the outcome must not lose its message.
