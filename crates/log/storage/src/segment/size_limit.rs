@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use highwater_types::limits::BATCH_BYTES_MAX;
+use highwater_types::limits::{BATCH_BYTES_MAX, DISK_RESERVE_BYTES};
 
 /// A log that fills its share of the disk has at least this many segments.
 const SEGMENTS_PER_SHARE: u64 = 8;
@@ -28,7 +28,8 @@ impl DiskShare {
     /// Returns the size of a segment that follows `earlier_bytes` in its log. It grows with the log, so that one large
     /// partition among thousands of small ones has few files.
     pub(super) fn segment_bytes_max(&self, earlier_bytes: u64) -> u64 {
-        let share_bytes = *self.disk_bytes / Arc::strong_count(&self.disk_bytes) as u64;
+        let usable_bytes = self.disk_bytes.saturating_sub(DISK_RESERVE_BYTES);
+        let share_bytes = usable_bytes / Arc::strong_count(&self.disk_bytes) as u64;
         let bytes_max = (*self.disk_bytes / SEGMENTS_PER_DISK_MIN).max(BATCH_BYTES_MAX as u64);
         (share_bytes.max(earlier_bytes) / SEGMENTS_PER_SHARE).clamp(SEGMENT_BYTES_MIN, bytes_max)
     }
@@ -42,7 +43,7 @@ mod tests {
 
     #[test]
     fn only_a_crowded_disk_has_small_segments_and_a_large_log_outgrows_them() {
-        let share = DiskShare::new(1024 * GIB);
+        let share = DiskShare::new(1024 * GIB + DISK_RESERVE_BYTES);
         let mut logs = vec![share.clone(); 127];
         assert_eq!(share.segment_bytes_max(0), GIB);
         logs.resize(4095, share.clone());
