@@ -331,6 +331,17 @@ fn sync_faults_hit_the_nth_sync_or_the_named_file_once() {
 }
 
 #[test]
+fn setting_the_same_length_frees_the_space_allocated_beyond_it() {
+    let disk = SimDisk::new(1);
+    disk.set_capacity(Some(10 * PAGE as u64));
+    let file = disk.create(path("f")).unwrap();
+    file.allocate(6 * PAGE as u64).unwrap();
+    write(&file, &[1; 2 * PAGE], 0);
+    file.set_len(2 * PAGE as u64).unwrap();
+    assert_eq!(disk.free_bytes().unwrap(), 8 * PAGE as u64);
+}
+
+#[test]
 fn a_full_disk_accepts_writes_only_to_allocated_space() {
     let disk = SimDisk::new(1);
     disk.set_capacity(Some(10 * PAGE as u64));

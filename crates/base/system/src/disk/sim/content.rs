@@ -143,8 +143,8 @@ impl Content {
         let page = PAGE_BYTES as u64;
         if length < self.cached.length {
             self.dirty.extend(length / page..self.cached.length.div_ceil(page));
-            self.owned_bytes = length.next_multiple_of(page);
         }
+        self.owned_bytes = self.owned_bytes.min(length.next_multiple_of(page));
         self.length_is_dirty |= length != self.cached.length;
         self.cached.set_len(length);
     }
