@@ -74,7 +74,7 @@ fn the_tests_reuse_all_that_cargo_run_has_built() {
     let built_twice: Vec<&String> = first_run.difference(&tests).collect();
     assert!(
         built_twice.is_empty(),
-        "the tests use further features of {built_twice:#?}: add them to tests/features"
+        "the tests use further features of {built_twice:#?}: add them to tests/support/features"
     );
 }
 

@@ -54,7 +54,7 @@ pub fn kafka_jars() -> Result<PathBuf, String> {
     installed("java", "default-jdk-headless")?;
     let jars = match env::var_os("HIGHWATER_KAFKA_LIB") {
         Some(jars) => PathBuf::from(jars),
-        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/kafka-lib"),
+        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../target/kafka-lib"),
     };
     if !jars.is_dir() {
         return Err(format!("no Kafka jars in {}: tests/kafka/fetch-jars.sh fetches them", jars.display()));
