@@ -203,7 +203,7 @@ fn only_the_simulation_and_the_model_checks_can_switch_on_known_bugs() {
     }
     assert!(
         wrong.is_empty(),
-        "only tests/simulation and model checks may use the feature `mutants`:\n  {}",
+        "only tests/faults/simulation and model checks may use the feature `mutants`:\n  {}",
         wrong.join("\n  ")
     );
 }

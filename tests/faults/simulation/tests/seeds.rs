@@ -1,4 +1,4 @@
-//! A short simulation that runs on every change. For longer runs, see `tests/simulation/README.md`.
+//! A short simulation that runs on every change. For longer runs, see `tests/faults/simulation/README.md`.
 //!
 //! `HIGHWATER_SEED` and `HIGHWATER_SEEDS` choose the seeds of the run with the default options. The other runs always
 //! have the same seeds.

@@ -168,13 +168,13 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         | Mutant::OutcomeUnfenced
         | Mutant::LateFinishAccepted
         | Mutant::DeletionFreesKey => Vec::new(),
-        // Found by the tests of the Kafka listener: see `tests/known-bugs`.
+        // Found by the tests of the Kafka listener: see `tests/faults/known-bugs`.
         Mutant::FirstSequenceUnchecked
         | Mutant::TimeoutAsRejected
         | Mutant::FailureUnnoticed
         | Mutant::EpochUnchecked
         | Mutant::EpochNeverEnds => Vec::new(),
-        // Found by the tests of the store: see `tests/known-bugs`.
+        // Found by the tests of the store: see `tests/faults/known-bugs`.
         Mutant::PointerBeforeSync
         | Mutant::PointerBeforeName
         | Mutant::LostBatchIgnored

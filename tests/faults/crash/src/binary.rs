@@ -28,7 +28,7 @@ pub fn binary() -> Result<&'static Path, TestError> {
     let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     build.args(["build", "--quiet", "--bin", "highwater"]);
     // In the root, this reuses what a plain `cargo build` has built.
-    build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
+    build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.."));
     if profile.ends_with("release") {
         build.arg("--release");
     }

@@ -33,7 +33,7 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(120);
 /// # Errors
 /// Returns an error if Python, Java, Maven or Go is missing, or a download fails.
 pub fn install_producers() -> Result<BTreeMap<String, Vec<String>>, TestError> {
-    let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../e2e/run"));
+    let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../e2e/run"));
     let output = script
         .arg("producers")
         .stderr(Stdio::inherit())

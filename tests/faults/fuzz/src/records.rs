@@ -118,7 +118,7 @@ fn check_records(batch: &Batch) {
 /// down the fuzzer.
 pub fn batch_seeds() -> Vec<Vec<u8>> {
     const SEED_BYTES_MAX: usize = 4000;
-    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/log/records/tests/golden");
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../crates/log/records/tests/golden");
     let mut paths: Vec<_> = std::fs::read_dir(golden)
         .expect("the golden batches are part of the checkout")
         .map(|entry| entry.expect("the directory is readable").path())
