@@ -21,7 +21,7 @@ NATS_VERSION = "2.15.3"
 def kafka_tools() -> Path:
     """Returns the script that runs Kafka's programs, and sets the environment in which it finds the jars."""
     os.environ.update(HIGHWATER_KAFKA_VERSION=KAFKA_VERSION, HIGHWATER_KAFKA_LIB=str(TOOLS / f"kafka-{KAFKA_VERSION}"))
-    install([BENCHES.parent / "tests/kafka/fetch-jars.sh"], BENCHES)
+    install([BENCHES.parent / "tests/interop/kafka/fetch-jars.sh"], BENCHES)
     return BENCHES / "kafka-tools"
 
 
@@ -29,7 +29,7 @@ def kafka_tools() -> Path:
 def mirror_maker_java() -> tuple[str, ...]:
     """Returns the beginning of a command that runs MirrorMaker 2, or a tool of its version."""
     choice = [f"HIGHWATER_KAFKA_VERSION={MIRROR_MAKER_VERSION}", f"HIGHWATER_KAFKA_LIB={TOOLS}/kafka-{MIRROR_MAKER_VERSION}"]
-    return "java", "-cp", install(["env", *choice, BENCHES.parent / "tests/kafka/fetch-jars.sh", "tools"], BENCHES) + "/*"
+    return "java", "-cp", install(["env", *choice, BENCHES.parent / "tests/interop/kafka/fetch-jars.sh", "tools"], BENCHES) + "/*"
 
 
 @functools.cache

@@ -1,4 +1,4 @@
-"""`kafka move`, with another Highwater in Kafka's place. `tests/kafka/tools move` has the real one."""
+"""`kafka move`, with another Highwater in Kafka's place. `tests/interop/kafka/tools move` has the real one."""
 
 import json
 import re

@@ -38,10 +38,10 @@ def java(main_class: str) -> list[object]:
 
 def kafka_java(main_class: str) -> list[object]:
     """Compiles a class that needs Kafka's client, and returns its command."""
-    jars = Path(install([ROOT / "tests/kafka/fetch-jars.sh"], ROOT).splitlines()[-1])
+    jars = Path(install([ROOT / "tests/interop/kafka/fetch-jars.sh"], ROOT).splitlines()[-1])
     source, client = f"{main_class}.java", next(jars.glob("kafka-clients-*.jar"))
     folder = installed(f"frameworks/{client.stem}", [CLIENTS / source], lambda _: [[*JAVAC, "-cp", client, source]])
-    logging = f"-Dlog4j2.configurationFile={ROOT}/tests/kafka/tool_runs/log4j2.properties"
+    logging = f"-Dlog4j2.configurationFile={ROOT}/tests/interop/kafka/tool_runs/log4j2.properties"
     return [*JAVA, logging, "-cp", f"{folder}:{jars}/*", main_class]
 
 

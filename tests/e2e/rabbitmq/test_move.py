@@ -1,4 +1,4 @@
-"""`highwater rabbitmq move`, with a second node in RabbitMQ's place. tests/rabbitmq/migration moves from the real one."""
+"""`highwater rabbitmq move`, with a second node in RabbitMQ's place. tests/interop/rabbitmq/migration moves from the real one."""
 
 import json
 import socket

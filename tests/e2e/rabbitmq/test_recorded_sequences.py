@@ -1,4 +1,4 @@
-"""The short form of tests/rabbitmq/differential: it compares with recorded outcomes, so it needs no RabbitMQ."""
+"""The short form of tests/interop/rabbitmq/differential: it compares with recorded outcomes, so it needs no RabbitMQ."""
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

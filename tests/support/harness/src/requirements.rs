@@ -57,7 +57,10 @@ pub fn kafka_jars() -> Result<PathBuf, String> {
         None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../target/kafka-lib"),
     };
     if !jars.is_dir() {
-        return Err(format!("no Kafka jars in {}: tests/kafka/fetch-jars.sh fetches them", jars.display()));
+        return Err(format!(
+            "no Kafka jars in {}: tests/interop/kafka/fetch-jars.sh fetches them",
+            jars.display()
+        ));
     }
     Ok(jars)
 }

@@ -1,4 +1,4 @@
-"""Counts lines with Faust, for tests/kafka/tools. Reads them from a topic, and writes the new count of each to another one.
+"""Counts lines with Faust, for tests/interop/kafka/tools. Reads them from a topic, and writes the new count of each to another one.
 
 The arguments are those of a Faust program, such as `worker`. SERVERS contains the addresses of the nodes.
 """

@@ -3,14 +3,14 @@
 # java and mvn. Prints the directory of the jars, which is HIGHWATER_KAFKA_LIB or target/kafka-lib. The tests find
 # target/kafka-lib without the variable. HIGHWATER_KAFKA_VERSION selects another version of Kafka.
 #
-#   tests/kafka/fetch-jars.sh          Kafka's clients, broker and command-line tools
-#   tests/kafka/fetch-jars.sh tools    also the file connectors, MirrorMaker and Kafka Streams, in another directory: its name ends
+#   tests/interop/kafka/fetch-jars.sh          Kafka's clients, broker and command-line tools
+#   tests/interop/kafka/fetch-jars.sh tools    also the file connectors, MirrorMaker and Kafka Streams, in another directory: its name ends
 #                                      in -tools, because these jars are much larger
 
 set -euo pipefail
 kafka_version=${HIGHWATER_KAFKA_VERSION:-4.2.0}
 log4j_version=2.24.3
-root=$(cd "$(dirname "$0")/../.." && pwd)
+root=$(cd "$(dirname "$0")/../../.." && pwd)
 lib=${HIGHWATER_KAFKA_LIB:-$root/target/kafka-lib}
 artifacts=(kafka_2.13 kafka-tools)
 case ${1:-} in

@@ -1,4 +1,4 @@
-// Counts words with Kafka Streams, for tests/kafka/tools. Reads lines from a topic, and writes each new count of a word as text
+// Counts words with Kafka Streams, for tests/interop/kafka/tools. Reads lines from a topic, and writes each new count of a word as text
 // to a second topic. Exits with status 1 if Kafka Streams gives up.
 //
 //   java -cp "$jars/*" WordCount.java SERVERS DIRECTORY INPUT OUTPUT GUARANTEE

@@ -20,7 +20,7 @@ RABBITMQ_TIMERS_MS = {"dead_letter_worker_publisher_confirm_timeout": 1000, "quo
 
 
 def command_line() -> argparse.Namespace:
-    parser = argparse.ArgumentParser("tests/rabbitmq/differential/run", description=__doc__)
+    parser = argparse.ArgumentParser("tests/interop/rabbitmq/differential/run", description=__doc__)
     parser.add_argument("--seeds", type=int, default=200, metavar="N", help="play N seeds, from HIGHWATER_SEED on (default: 200)")
     parser.add_argument("--seed", type=int, nargs="+", default=[], help="play only these seeds")
     parser.add_argument("--file", type=Path, nargs="+", default=[], help="play only the sequences in these files")

@@ -1,4 +1,4 @@
-// A producer and a consumer with franz-go, for tests/kafka/shared-cluster. The producer sends each line of its input. The
+// A producer and a consumer with franz-go, for tests/interop/kafka/shared-cluster. The producer sends each line of its input. The
 // consumer prints the value of each record. Both exit with status 1 on the first error.
 package main
 

@@ -1,4 +1,4 @@
-// Copies a topic with Flink's exactly-once sink, for tests/kafka/tools. Continues from the newest checkpoint in DIRECTORY.
+// Copies a topic with Flink's exactly-once sink, for tests/interop/kafka/tools. Continues from the newest checkpoint in DIRECTORY.
 //
 //   java -cp "$jars/*:$classes" FlinkCopy SERVERS DIRECTORY INPUT OUTPUT
 

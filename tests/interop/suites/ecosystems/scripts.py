@@ -22,7 +22,7 @@ def add_kafka_tools(folder: Path, version: str = KAFKA_VERSION) -> None:
     """Creates `kafka` in the folder, with `bin` and `libs` as in a Kafka distribution."""
     given = os.environ.get("HIGHWATER_KAFKA_LIB") if version == KAFKA_VERSION else None
     jars = Path(given or CACHE / f"suites/kafka-{version}").absolute()
-    install(["env", f"HIGHWATER_KAFKA_LIB={jars}", f"HIGHWATER_KAFKA_VERSION={version}", ROOT / "tests/kafka/fetch-jars.sh"], ROOT)
+    install(["env", f"HIGHWATER_KAFKA_LIB={jars}", f"HIGHWATER_KAFKA_VERSION={version}", ROOT / "tests/interop/kafka/fetch-jars.sh"], ROOT)
     class_path = f"{jars}/*"
     # The JVM starts with less CPU time without its optimizing compiler.
     java = f'java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp {shlex.quote(class_path)}:"$CLASSPATH"'

@@ -24,7 +24,7 @@ def run_isolated(suite: str, installation: Path, logs: Path, only: str) -> Resul
     install([*UNSHARE, "true"], logs)  # Reports why, if the system forbids namespaces.
     # A proxy cannot be reached from the suite's network.
     environment = {name: value for name, value in inherited_environment().items() if not name.lower().endswith("_proxy")}
-    environment |= {"HIGHWATER_BINARY": str(BINARY), "PYTHONPATH": f"{ROOT}/tests/suites:{ROOT}/tests/e2e"}
+    environment |= {"HIGHWATER_BINARY": str(BINARY), "PYTHONPATH": f"{ROOT}/tests/interop/suites:{ROOT}/tests/e2e"}
     command = [*UNSHARE, sys.executable, "-B", "-m", "runner.stages", suite, str(installation), only]
     if subprocess.run(command, cwd=logs, env=environment).returncode != 0:
         raise Failure("the suite did not run to its end")
