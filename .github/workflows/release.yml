@@ -78,7 +78,7 @@ jobs:
           HIGHWATER_DEPTH: quick
         run: |
           tests/e2e/run -k 'not spring and not kafkajs and not all_languages'
-          sudo --preserve-env=HIGHWATER_BINARY tests/containers/run
+          sudo --preserve-env=HIGHWATER_BINARY tests/deploy/containers/run
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: packages-${{ matrix.architecture }}

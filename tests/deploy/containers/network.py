@@ -18,10 +18,10 @@ LOCAL_NAMES = "127.0.0.1 localhost\n::1 localhost\n"
 
 
 def prepare_host(folder: Path) -> None:
-    """Sets up the namespaces that tests/containers/run has created."""
+    """Sets up the namespaces that tests/deploy/containers/run has created."""
     is_new_network = not run("ip", "link", "show", "up")
     if os.getpid() != 1 or not is_new_network:
-        raise Failure("these tests change the network and the mounts: start them with tests/containers/run")
+        raise Failure("these tests change the network and the mounts: start them with tests/deploy/containers/run")
     for name, text in [("hosts", LOCAL_NAMES), ("resolv.conf", "nameserver 127.0.0.1\n")]:
         (folder / name).write_text(text)
         run("mount", "--bind", folder / name, f"/etc/{name}")

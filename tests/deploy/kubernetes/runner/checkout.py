@@ -7,7 +7,7 @@ from pathlib import Path
 
 from runner.checks import output
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[4]
 CHART = ROOT / "deploy/helm/highwater"
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 RELEASED_COMMIT = "28f6119a"  # Version 0.4.0.
