@@ -10,11 +10,11 @@ const CRATES: [&str; 9] = [
     "log/consensus",
     "log/partition",
     "cluster/controller",
-    "cluster/consumer-groups",
-    "cluster/group-coordinator",
+    "groups/consumer-groups",
+    "groups/group-coordinator",
     "schemas/registry",
     "rabbitmq/routing",
-    "cluster/transactions",
+    "groups/transactions",
 ];
 
 fn states_invariant(source: &str) -> bool {
