@@ -13,7 +13,7 @@ const CRATES: [&str; 9] = [
     "groups/consumer-groups",
     "groups/group-coordinator",
     "schemas/registry",
-    "rabbitmq/routing",
+    "cluster/routing",
     "groups/transactions",
 ];
 
