@@ -259,7 +259,7 @@ fn only_the_login_of_a_front_end_can_give_the_rights_of_a_node() {
 /// With tonic's default of 4 MiB, a call would work on the leader and fail through any other node.
 #[test]
 fn a_node_builds_its_grpc_clients_and_services_in_one_way() {
-    const DECIDES: &str = "crates/front-ends/gateway/src/grpc_limits.rs";
+    const DECIDES: &str = "crates/gateway/gateway/src/grpc_limits.rs";
     const NOT_IN_A_NODE: [&str; 2] = ["crates/client", "crates/formats/proto"];
     const CONSTRUCTORS: [&str; 6] = [
         "ServiceClient::",
