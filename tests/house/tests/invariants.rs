@@ -12,7 +12,7 @@ const CRATES: [&str; 9] = [
     "cluster/controller",
     "groups/consumer-groups",
     "groups/group-coordinator",
-    "schemas/registry",
+    "services/registry",
     "cluster/routing",
     "groups/transactions",
 ];
