@@ -39,6 +39,7 @@ mod error;
 mod fixtures;
 mod groups;
 mod leaders;
+mod memory;
 mod node_report;
 mod options;
 mod partitions;
@@ -81,12 +82,12 @@ pub use highwater_partition::{
 };
 pub use highwater_storage::StoreMetrics;
 pub use highwater_transactions::TransactionFilter;
+pub use memory::{BatchCache, ByteBudget, BytesPermit, OutboundBudget, OutboundBytes, Shortage};
 pub use node_report::{NodeReport, ReplicaRole, ReplicaState, SharedUser, StopPhase, TlsReport};
 pub use options::{BrokerOptions, ExternalAddresses};
 pub use partitions::{
-    BatchCache, ByteBudget, BytesPermit, EndWatch, EndWatcher, Location, NewRecords, OutboundBudget,
-    OutboundBytes, Partitions, PendingCheck, PendingProduce, RequestMetrics, SchemaChecks, Screening, Shortage,
-    StartAt, Submission, Subscribe, Subscription, SubscriptionRead, WriteTarget,
+    EndWatch, EndWatcher, Location, NewRecords, Partitions, PendingCheck, PendingProduce, RequestMetrics,
+    SchemaChecks, Screening, StartAt, Submission, Subscribe, Subscription, SubscriptionRead, WriteTarget,
 };
 pub use queues::{HostQueues, QueueError, QueueOnTopic, Queues, REPLY_ADDRESS_PREFIX, ReplyMailbox, Routes};
 pub use remote::{LeadersUpdate, Leadership, NoRemote, Remote, RemoteProposed};

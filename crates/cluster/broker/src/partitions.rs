@@ -27,13 +27,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
 use crate::leaders::Leaders;
+use crate::memory::{BatchCache, ByteBudget, OutboundBudget};
 use crate::options::BrokerOptions;
 use crate::remote::LeadersUpdate;
 use crate::replicas::LocalReplicas;
 use crate::transactions::Transactions;
 
 pub use end_watch::{EndWatch, EndWatcher};
-pub use highwater_memory::{BatchCache, ByteBudget, BytesPermit, OutboundBudget, OutboundBytes, Shortage};
 pub use produce::{PendingProduce, Submission};
 pub(crate) use request_metrics::LATENCY_FIRST_BOUND_US;
 use request_metrics::RequestCounters;

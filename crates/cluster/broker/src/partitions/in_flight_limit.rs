@@ -4,8 +4,9 @@
 use highwater_types::ErrorCode;
 use tokio::time::Instant;
 
-use super::{BytesPermit, Partitions};
+use super::Partitions;
 use crate::error::BrokerError;
+use crate::memory::BytesPermit;
 
 impl Partitions {
     /// Reserves `bytes` from the node's in-flight budget for a request, waiting until they are available. The

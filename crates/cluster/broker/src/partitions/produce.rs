@@ -14,10 +14,13 @@ use highwater_types::limits::BATCH_BYTES_MAX;
 use highwater_types::{Offset, TopicName};
 use tokio::time::Instant;
 
+use super::Location;
+use super::Partitions;
+use super::Route;
 use super::request_metrics::Operation;
 use super::schema_checks::{NewRecords, PendingCheck, SchemaCheck};
-use super::{BytesPermit, Location, Partitions, Route};
 use crate::error::BrokerError;
+use crate::memory::BytesPermit;
 use crate::request::{InTransaction, ProduceData, Produced};
 
 /// A batch that is queued for append. Resolves once the batch is committed: it is then readable, and durable on
