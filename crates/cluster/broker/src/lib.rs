@@ -40,6 +40,7 @@ mod fixtures;
 mod groups;
 mod leaders;
 mod memory;
+mod node_fault;
 mod node_report;
 mod options;
 mod partitions;
@@ -71,7 +72,7 @@ pub use groups::{
     CommitOffsets, ConsumerGroups, FetchedOffset, GroupDescription, GroupRange, GroupSummary, Heartbeat,
     NewOffset, OffsetReader, QueueMetrics, ShareGroupDescription, ShareProgress,
 };
-pub use highwater_consensus::{NodeFault, Survivor};
+pub use highwater_consensus::Survivor;
 pub use highwater_controller::{
     AccessRecords, ChangedDefaults, NodeMode, RestoreTime, SettingsRecords, SettingsScope,
 };
@@ -83,6 +84,7 @@ pub use highwater_partition::{
 pub use highwater_storage::StoreMetrics;
 pub use highwater_transactions::TransactionFilter;
 pub use memory::{BatchCache, ByteBudget, BytesPermit, OutboundBudget, OutboundBytes, Shortage};
+pub use node_fault::NodeFault;
 pub use node_report::{NodeReport, ReplicaRole, ReplicaState, SharedUser, StopPhase, TlsReport};
 pub use options::{BrokerOptions, ExternalAddresses};
 pub use partitions::{

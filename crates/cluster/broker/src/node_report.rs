@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_types::{NodeId, Offset, PartitionId, disk_report};
 
-use crate::NodeFault;
+use crate::node_fault::NodeFault;
 
 /// Status report of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

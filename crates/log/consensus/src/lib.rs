@@ -40,7 +40,6 @@ mod liveness;
 mod membership;
 mod membership_change;
 mod message;
-mod node_fault;
 mod openraft_adapter;
 mod power_loss_recovery;
 mod proposal_order;
@@ -82,7 +81,6 @@ pub use message::{
     AppendEntries, AppendReply, FetchBatches, LogStatus, Member, NodeProcess, PeerReply, PeerRequest, Rejoin,
     SnapshotTransfer, TransferLeader, VoteReply, VoteRequest,
 };
-pub use node_fault::NodeFault;
 pub use propose::{Proposal, ProposalHandle, Proposed};
 pub use raft_group::{RaftGroup, RaftGroupStatus};
 pub use raft_host::{HostParts, InitialState, RaftHost, Seed};

@@ -15,9 +15,9 @@ use highwater_types::{ClusterId, ErrorCode, Gather as _, NodeId, PartitionId};
 use tokio::time::timeout;
 
 use super::{Admin, Balancing, ClusterReports};
-use crate::NodeFault;
 use crate::cluster::{CLIENT_LISTENER, EXTERNAL_CLIENT_LISTENER, KafkaListener, PEER_LISTENER, joining_voters};
 use crate::error::BrokerError;
+use crate::node_fault::NodeFault;
 use crate::node_report::{NodeReport, ReplicaRole};
 
 /// Timeout for fetching the report from a reachable node.

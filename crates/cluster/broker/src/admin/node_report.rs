@@ -8,7 +8,7 @@ use highwater_controller::PartitionPhase;
 use highwater_types::{Distribution, disk_report};
 
 use super::Admin;
-use crate::NodeFault;
+use crate::node_fault::NodeFault;
 use crate::node_report::NodeReport;
 
 impl Admin {

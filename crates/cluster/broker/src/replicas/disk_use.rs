@@ -8,7 +8,7 @@ use highwater_storage::disk::blocking;
 use highwater_types::{NodeId, PartitionId, PartitionIndex, RaftGroupId, TopicId};
 
 use super::LocalReplicas;
-use crate::NodeFault;
+use crate::node_fault::NodeFault;
 
 /// Why a node stores no records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use highwater_storage::disk::blocking;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use crate::NodeFault;
+use crate::node_fault::NodeFault;
 use crate::replicas::LocalReplicas;
 
 /// Any longer stall of the workers is measured. Each look costs an idle node a wake-up.

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use highwater_consensus::{ClockFault, ClockReference, DiskFault, Link, MachineFaults};
 use highwater_types::NodeId;
 use highwater_types::wording::span;
-
-use crate::{ClockFault, ClockReference, DiskFault, Link, MachineFaults};
 
 const DISK_HUNG: &str = "disk_hung";
 const DISK_SLOW: &str = "disk_slow";
