@@ -44,7 +44,6 @@ pub use catch_up::CatchUp;
 pub use cluster_status::{ClusterStatus, NodeStatus, PartitionProblem};
 pub use elect_leaders::PreferredElection;
 pub use log_directory::{LogDirectory, ReplicaSize};
-pub use metadata_quorum::{MetadataQuorum, MetadataReplica};
 pub use metrics::{ReplicationMetrics, TopicMetrics};
 pub use nodes::{NodeDescription, NodeProgress, StuckPartition};
 use partition_problems::ClusterReports;

@@ -14,9 +14,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admin::Admin;
 use crate::backups::Backups;
+use crate::cluster::topic_catalog::ClusterTopics;
 use crate::cluster::{Cluster, KnownNodes, ProducerIds};
 use crate::error::BrokerError;
-use crate::groups::{ClusterTopics, ConsumerGroups};
+use crate::groups::ConsumerGroups;
 use crate::leaders::Leaders;
 use crate::options::BrokerOptions;
 use crate::partitions::{Partitions, RequestMetrics};

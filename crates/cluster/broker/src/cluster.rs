@@ -22,6 +22,7 @@ mod producer_ids;
 mod propose;
 mod register_this_node;
 mod settings;
+pub(crate) mod topic_catalog;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

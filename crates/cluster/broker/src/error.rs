@@ -6,6 +6,7 @@
 use highwater_access::ResourceKind;
 use highwater_archive::ArchiveError;
 use highwater_consumer_groups::GroupsError;
+use highwater_controller::MetadataError;
 use highwater_types::{ConfigError, ErrorCode, NodeId, PartitionIndex, TopicNameError};
 
 /// Error response to a request.
@@ -85,6 +86,11 @@ impl BrokerError {
         self.metadata_version = version;
         self
     }
+}
+
+/// Returns the error for a command that the metadata has rejected.
+pub(crate) fn refused(error: &MetadataError) -> BrokerError {
+    BrokerError::new(error.code(), error.to_string())
 }
 
 impl From<TopicNameError> for BrokerError {

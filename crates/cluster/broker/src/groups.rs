@@ -17,7 +17,6 @@ mod shard_of_group;
 mod share;
 mod share_admin;
 mod share_offsets;
-mod topic_catalog;
 
 use std::sync::Arc;
 
@@ -38,9 +37,6 @@ pub use admin::{GroupDescription, GroupRange, GroupSummary};
 pub use membership::Heartbeat;
 pub use offsets::{CommitOffsets, FetchedOffset, NewOffset, OffsetReader};
 pub use share_admin::{QueueMetrics, ShareGroupDescription, ShareProgress};
-pub(crate) use topic_catalog::ClusterTopics;
-#[cfg(test)]
-pub(crate) use topic_catalog::topic_catalog;
 
 /// Serves consumer group requests.
 pub struct ConsumerGroups {

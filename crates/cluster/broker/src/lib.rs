@@ -53,10 +53,10 @@ mod transactions;
 mod upkeep;
 
 pub use admin::{
-    Admin, Balancing, CatchUp, ClusterStatus, LogDirectory, MetadataQuorum, MetadataReplica, MovingPartition,
-    NodeDescription, NodeProgress, NodeStatus, PartitionProblem, PlannedMove, PlannedReassignment,
-    PreferredElection, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, Recovery, RemoveNode,
-    ReplicaSize, ReplicationMetrics, StopCheck, StopProgress, StuckPartition, TopicMetrics,
+    Admin, Balancing, CatchUp, ClusterStatus, LogDirectory, MovingPartition, NodeDescription, NodeProgress,
+    NodeStatus, PartitionProblem, PlannedMove, PlannedReassignment, PreferredElection, ReassignmentGoal,
+    ReassignmentPlan, ReassignmentProgress, Recovery, RemoveNode, ReplicaSize, ReplicationMetrics, StopCheck,
+    StopProgress, StuckPartition, TopicMetrics,
 };
 pub use backups::{
     BackupStatus, Backups, BucketReport, PointChoice, PointKind, RequestedPoint, RestoreMode, RestoreTopic,
@@ -92,7 +92,9 @@ pub use partitions::{
     SchemaChecks, Screening, StartAt, Submission, Subscribe, Subscription, SubscriptionRead, WriteTarget,
 };
 pub use queues::{HostQueues, QueueError, QueueOnTopic, Queues, REPLY_ADDRESS_PREFIX, ReplyMailbox, Routes};
-pub use remote::{LeadersUpdate, Leadership, NoRemote, Remote, RemoteProposed};
+pub use remote::{
+    LeadersUpdate, Leadership, MetadataQuorum, MetadataReplica, NoRemote, Remote, RemoteProposed,
+};
 pub use replicas::{DamageMetrics, DamagedPartition};
 pub use request::{
     ClusterDescription, ClusterRecovery, DeleteRecords, Fetch, FetchOutcome, FetchPartition, FoundOffset,

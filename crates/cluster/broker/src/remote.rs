@@ -4,9 +4,8 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
-use highwater_types::{ClusterId, ErrorCode, NodeId, PartitionId, Term};
+use highwater_types::{ClusterId, ErrorCode, LeaderEpoch, NodeId, PartitionId, Term, TimestampMs};
 
-use crate::admin::MetadataQuorum;
 use crate::cluster::NodeLocation;
 use crate::error::BrokerError;
 use crate::node_report::NodeReport;
@@ -71,19 +70,19 @@ pub trait Remote: Send + Sync + 'static {
     /// Returns an error if the node does not respond, or does not lead the metadata.
     async fn metadata_quorum(&self, address: &str) -> Result<MetadataQuorum, BrokerError>;
 
-    /// Calls [`Transactions::serve_call`](crate::Transactions::serve_call) on another node.
+    /// Calls [`Transactions::serve_call`](crate::transactions::Transactions::serve_call) on another node.
     ///
     /// # Errors
     /// Returns its error, or a retriable one if the node does not respond within a few seconds.
     async fn call_coordinator(&self, address: &str, call: Bytes) -> Result<Bytes, BrokerError>;
 
-    /// Calls [`Transactions::serve_markers`](crate::Transactions::serve_markers) on another node.
+    /// Calls [`Transactions::serve_markers`](crate::transactions::Transactions::serve_markers) on another node.
     ///
     /// # Errors
     /// Returns an error if the node does not respond within a few seconds.
     async fn write_markers(&self, address: &str, markers: Bytes) -> Result<Bytes, BrokerError>;
 
-    /// Calls [`Backups::serve_call`](crate::Backups::serve_call) on another node. Has no deadline.
+    /// Calls `Backups::serve_call` on another node. Has no deadline.
     ///
     /// # Errors
     /// Returns its error, or a retriable one if the node cannot be reached.
@@ -120,6 +119,33 @@ pub struct Leadership {
     pub term: Term,
     /// Replicas that are not in sync. Nodes up to version 0.2.0 name none.
     pub out_of_sync: Vec<NodeId>,
+}
+
+/// The replicas of the cluster's metadata.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MetadataQuorum {
+    /// The metadata leader, which is the node that created this report.
+    pub leader: NodeId,
+    /// Epoch of the leader.
+    pub leader_epoch: LeaderEpoch,
+    /// End of the log prefix that a majority of the voters has, exclusive.
+    pub high_watermark: u64,
+    /// All replicas, ordered by node.
+    pub replicas: Vec<MetadataReplica>,
+}
+
+/// A node's replica of the metadata.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MetadataReplica {
+    /// Node with the replica.
+    pub node: NodeId,
+    /// Whether the node is a voter. Non-voters only follow the leader.
+    pub is_voter: bool,
+    /// End of the replica's log, exclusive.
+    pub log_end: u64,
+    /// Time at which the leader last heard from the node. `None` if it has not heard from the node since the
+    /// leader's process started.
+    pub last_heard: Option<TimestampMs>,
 }
 
 /// Implementation of [`Remote`] for a single-node cluster. Every request to another node fails.

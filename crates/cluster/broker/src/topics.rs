@@ -25,7 +25,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{Cluster, SettingChanges, find_topic};
-use crate::error::BrokerError;
+use crate::error::{BrokerError, refused};
 use crate::partitions::Partitions;
 use crate::replicas::LocalReplicas;
 use crate::request::TopicRef;
@@ -336,10 +336,6 @@ fn not_internal(topic: &Arc<TopicRecord>) -> Result<&Arc<TopicRecord>, BrokerErr
 fn answer_by(wait_max: Option<Duration>) -> Instant {
     let wait = Duration::from_millis(PARTITIONS_READY_WAIT_MS);
     Instant::now() + wait_max.map_or(wait, |max| wait.min(max))
-}
-
-pub(crate) fn refused(error: &MetadataError) -> BrokerError {
-    BrokerError::new(error.code(), error.to_string())
 }
 
 fn summary(topic: &TopicRecord) -> TopicSummary {

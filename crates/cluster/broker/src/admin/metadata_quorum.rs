@@ -1,37 +1,11 @@
 //! Reports how much of the cluster's metadata log each node has, as seen by the metadata leader.
 
 use highwater_consensus::MemberStatus;
-use highwater_types::{ErrorCode, LeaderEpoch, NodeId, TimestampMs};
+use highwater_types::{ErrorCode, NodeId};
 
 use super::Admin;
 use crate::error::BrokerError;
-
-/// The replicas of the cluster's metadata.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MetadataQuorum {
-    /// The metadata leader, which is the node that created this report.
-    pub leader: NodeId,
-    /// Epoch of the leader.
-    pub leader_epoch: LeaderEpoch,
-    /// End of the log prefix that a majority of the voters has, exclusive.
-    pub high_watermark: u64,
-    /// All replicas, ordered by node.
-    pub replicas: Vec<MetadataReplica>,
-}
-
-/// A node's replica of the metadata.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MetadataReplica {
-    /// Node with the replica.
-    pub node: NodeId,
-    /// Whether the node is a voter. Non-voters only follow the leader.
-    pub is_voter: bool,
-    /// End of the replica's log, exclusive.
-    pub log_end: u64,
-    /// Time at which the leader last heard from the node. `None` if it has not heard from the node since the
-    /// leader's process started.
-    pub last_heard: Option<TimestampMs>,
-}
+use crate::remote::{MetadataQuorum, MetadataReplica};
 
 impl Admin {
     /// Returns the replicas of the metadata. Asks the metadata leader if it is another node.

@@ -16,8 +16,7 @@ use super::choose_point::Source;
 use super::cut::registry_of;
 use super::take_point::is_of_queue;
 use super::{Backups, PointChoice, unavailable};
-use crate::error::BrokerError;
-use crate::topics::refused;
+use crate::error::{BrokerError, refused};
 
 /// A request to bring back one topic.
 #[derive(Debug, Clone, Default)]

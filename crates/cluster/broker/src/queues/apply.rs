@@ -7,8 +7,7 @@ use highwater_types::TopicId;
 use highwater_types::limits::HOST_CHANGES_PER_COMMAND_MAX;
 
 use super::{QueueError, Queues};
-use crate::error::BrokerError;
-use crate::topics::refused;
+use crate::error::{BrokerError, refused};
 
 impl Queues {
     /// Commits any number of changes in order, and waits until new queues have leaders. On return, all reachable nodes

@@ -279,8 +279,8 @@ mod tests {
 
     use super::*;
     use crate::cluster::Metadata;
+    use crate::cluster::topic_catalog::topic_catalog;
     use crate::fixtures;
-    use crate::groups::topic_catalog;
     use crate::replicas::GroupShardParts;
 
     /// A topic catalog that reads from local metadata, without a metadata Raft group.
