@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "clippy exempts tests, but not their helpers")]
 
 mod builds;
+mod components;
 mod documents;
 mod invariants;
 mod layers;

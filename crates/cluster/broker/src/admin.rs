@@ -1,6 +1,6 @@
 //! Operator requests: cluster status, node modes, node removal, reassignments, leader transfers and metrics.
 //!
-//! Requests that change the cluster only write the desired state to the metadata. The [`crate::upkeep`] tasks
+//! Requests that change the cluster only write the desired state to the metadata. The [`highwater_node_runtime::upkeep`] tasks
 //! on the affected nodes then apply it. The [`balancer`] makes such requests in the place of an operator.
 
 mod assign_replicas;
@@ -28,15 +28,14 @@ mod transfer_leader;
 
 use std::sync::{Arc, OnceLock};
 
+use highwater_node_runtime::cluster::Cluster;
+use highwater_node_runtime::leaders::Leaders;
+use highwater_node_runtime::node_report::{SharedUser, TlsReport};
+use highwater_node_runtime::remote::Remote;
+use highwater_node_runtime::replicas::LocalReplicas;
 use highwater_types::{Clock, Random};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-
-use crate::cluster::Cluster;
-use crate::leaders::Leaders;
-use crate::node_report::{SharedUser, TlsReport};
-use crate::remote::Remote;
-use crate::replicas::LocalReplicas;
 
 pub use assign_replicas::MovingPartition;
 pub use balancer_status::Balancing;
@@ -73,7 +72,7 @@ pub struct Admin {
     announced_stop: AnnouncedStop,
     stopping: CancellationToken,
     /// Function that reports the state of this node's certificate and connections
-    /// ([`NodeReport::tls`](crate::NodeReport::tls)). Unset on a node without TLS.
+    /// ([`NodeReport::tls`](highwater_node_runtime::node_report::NodeReport::tls)). Unset on a node without TLS.
     tls: OnceLock<Box<dyn Fn() -> TlsReport + Send + Sync>>,
     memory_shortage: OnceLock<Box<MemoryShortage>>,
     shared_users: OnceLock<Box<SharedUsers>>,

@@ -44,6 +44,13 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use highwater_archive::{Archive, ArchiveError, RestorePoint};
 use highwater_controller::{BackupChange, FeatureLevel, MetadataCommand, MetadataImage, codec};
+use highwater_node_runtime::cluster::Cluster;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::leaders::Leaders;
+use highwater_node_runtime::remote::Remote;
+use highwater_node_runtime::replicas::LocalReplicas;
+use highwater_node_runtime::transactions::Transactions;
+use highwater_node_runtime::upkeep::{Checkpoints, Upkeep};
 use highwater_partition::{Archiver, ArchiverOptions};
 use highwater_types::{Clock, ClusterId, ErrorCode, MetadataVersion, Random};
 use parking_lot::Mutex;
@@ -60,13 +67,6 @@ pub use self::schedule_points::RequestedPoint;
 pub use self::standby::Standby;
 pub use self::status::BackupStatus;
 pub use self::verify::Verified;
-use crate::cluster::Cluster;
-use crate::error::BrokerError;
-use crate::leaders::Leaders;
-use crate::remote::Remote;
-use crate::replicas::LocalReplicas;
-use crate::transactions::Transactions;
-use crate::upkeep::{Checkpoints, Upkeep};
 
 /// Each of these transfers has up to one object in memory.
 const CONCURRENT_TRANSFERS: usize = 4;

@@ -7,6 +7,14 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join};
 use highwater_archive::Archive;
 use highwater_consensus::{ConsensusError, RaftHost};
+use highwater_node_runtime::cluster::topic_catalog::ClusterTopics;
+use highwater_node_runtime::cluster::{Cluster, KnownNodes, ProducerIds};
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::options::BrokerOptions;
+use highwater_node_runtime::remote::Remote;
+use highwater_node_runtime::replicas::{Decided, GroupShardParts, LocalReplicas};
+use highwater_node_runtime::transactions::Transactions;
+use highwater_node_runtime::upkeep::{DiskFailure, Upkeep};
 use highwater_types::{Clock, ErrorCode, Random};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
@@ -14,19 +22,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admin::Admin;
 use crate::backups::Backups;
-use crate::cluster::topic_catalog::ClusterTopics;
-use crate::cluster::{Cluster, KnownNodes, ProducerIds};
-use crate::error::BrokerError;
 use crate::groups::ConsumerGroups;
-use crate::leaders::Leaders;
-use crate::options::BrokerOptions;
 use crate::partitions::{Partitions, RequestMetrics};
 use crate::queues::Queues;
-use crate::remote::Remote;
-use crate::replicas::{Decided, GroupShardParts, LocalReplicas};
 use crate::topics::{TopicDefaults, Topics};
-use crate::transactions::Transactions;
-use crate::upkeep::{DiskFailure, Upkeep};
 
 /// A running broker. Requests go to its components (for example, `broker.partitions().submit(…)`).
 pub struct Broker {
@@ -85,12 +84,12 @@ impl Broker {
             let upkeep = Upkeep {
                 cleaner_bytes_max: options.outbound_bytes_max / 2,
                 cluster,
-                leaders: Arc::new(Leaders::new()),
+                leaders: Arc::default(),
                 replicas: Arc::new(replicas),
                 remote,
                 clock,
                 random,
-                disk_failure: Arc::new(DiskFailure::new()),
+                disk_failure: Arc::default(),
                 stopping,
             };
             let mut broker = Self::assemble(&options, &upkeep);

@@ -21,17 +21,17 @@ mod share_offsets;
 use std::sync::Arc;
 
 use highwater_consumer_groups::GroupsConfig;
+use highwater_node_runtime::cluster::Cluster;
+use highwater_node_runtime::leaders::Leaders;
+use highwater_node_runtime::options::BrokerOptions;
+use highwater_node_runtime::replicas::LocalReplicas;
+use highwater_node_runtime::transactions::Transactions;
 use highwater_types::{Distribution, Histogram};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::Cluster;
-use crate::leaders::Leaders;
-use crate::options::BrokerOptions;
 use crate::partitions::LATENCY_FIRST_BOUND_US;
-use crate::replicas::LocalReplicas;
 use crate::topics::Topics;
-use crate::transactions::Transactions;
 
 pub use admin::{GroupDescription, GroupRange, GroupSummary};
 pub use membership::Heartbeat;

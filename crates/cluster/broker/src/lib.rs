@@ -1,26 +1,19 @@
-//! The broker executes client requests on partitions, consumer groups and the cluster's metadata. It also keeps
-//! this node's replicas in the state described by the metadata.
+//! The broker executes client requests on partitions, topics, consumer groups and queues. It also assembles a node from
+//! the crates `node-runtime`, `admin` and `restore-points`, and offers their types to the layers above.
 //!
 //! This crate is independent of any network protocol. Listeners convert their requests to the types of this
 //! crate and call the components of [`Broker`]. Each component uses only the components to its right:
 //!
 //! ```text
 //!                      ┌─▶ queues ─┐
-//!                      ├─▶ groups ─┴▶ topics ─▶ partitions ─▶ transactions ┐
-//! listener ─▶ broker ──┼─▶ admin ──────────────────────────────────────────┼─▶ leaders ─▶ replicas
-//!                      └─▶ upkeep ─────────────────────────────────────────┴─▶ cluster
+//!                      ├─▶ groups ─┴▶ topics ─▶ partitions ─▶ memory, node-runtime
+//! listener ─▶ broker ──┴─▶ admin, restore-points ───────────▶ node-runtime
 //! ```
 //!
 //! - [`Partitions`]: produce, fetch, subscribe, offset lookup, record deletion.
 //! - [`Topics`]: topic creation, changes, descriptions and deletion.
 //! - [`ConsumerGroups`]: coordinator lookup, membership and committed offsets.
-//! - [`Transactions`]: the calls to their coordinators, and their markers.
 //! - [`Queues`]: exchanges, queues and bindings, and the routing of messages to queues.
-//! - [`Admin`]: cluster status, node modes, reassignments, leader transfers, metrics, and the balancer.
-//! - [`Backups`]: uploads to the bucket, restore points, and restores. It uses `transactions`.
-//! - `upkeep`: background tasks, such as starting replicas, balancing leaders, retention and repair.
-//! - [`Cluster`]: the replicated metadata, its leader, and the nodes. `replicas`: the replicas on this node.
-//!   `leaders`: the known leader of each partition.
 //!
 //! New components receive their dependencies through their constructor, in [`Broker::start`].
 //!
@@ -32,25 +25,13 @@
 mod admin;
 mod backups;
 mod broker;
-mod cluster;
-mod coordinator_error;
-mod error;
 #[cfg(test)]
 mod fixtures;
 mod groups;
-mod leaders;
 mod memory;
-mod node_fault;
-mod node_report;
-mod options;
 mod partitions;
 mod queues;
-mod remote;
-mod replicas;
-mod request;
 mod topics;
-mod transactions;
-mod upkeep;
 
 pub use admin::{
     Admin, Balancing, CatchUp, ClusterStatus, LogDirectory, MovingPartition, NodeDescription, NodeProgress,
@@ -63,11 +44,6 @@ pub use backups::{
     Restored, SavedCluster, Standby, Verified,
 };
 pub use broker::Broker;
-pub use cluster::{
-    CLIENT_LISTENER, Cluster, KafkaBroker, KafkaListener, KnownNodes, NodeLocation, NodeMembership,
-    PEER_LISTENER, ProducerIds, SettingChanges,
-};
-pub use error::{BrokerError, LeaderHint};
 pub use groups::{
     CommitOffsets, ConsumerGroups, FetchedOffset, GroupDescription, GroupRange, GroupSummary, Heartbeat,
     NewOffset, OffsetReader, QueueMetrics, ShareGroupDescription, ShareProgress,
@@ -77,6 +53,26 @@ pub use highwater_controller::{
     AccessRecords, ChangedDefaults, NodeMode, RestoreTime, SettingsRecords, SettingsScope,
 };
 pub use highwater_group_coordinator::ClientConnection;
+pub use highwater_node_runtime::cluster::{
+    CLIENT_LISTENER, Cluster, KafkaBroker, KafkaListener, KnownNodes, NodeLocation, NodeMembership,
+    PEER_LISTENER, ProducerIds, SettingChanges,
+};
+pub use highwater_node_runtime::error::{BrokerError, LeaderHint};
+pub use highwater_node_runtime::node_fault::NodeFault;
+pub use highwater_node_runtime::node_report::{
+    NodeReport, ReplicaRole, ReplicaState, SharedUser, StopPhase, TlsReport,
+};
+pub use highwater_node_runtime::options::{BrokerOptions, ExternalAddresses};
+pub use highwater_node_runtime::remote::{
+    LeadersUpdate, Leadership, MetadataQuorum, MetadataReplica, NoRemote, Remote, RemoteProposed,
+};
+pub use highwater_node_runtime::replicas::{DamageMetrics, DamagedPartition};
+pub use highwater_node_runtime::request::{
+    ClusterDescription, ClusterRecovery, DeleteRecords, Fetch, FetchOutcome, FetchPartition, FoundOffset,
+    InTransaction, ListedOffsets, OffsetLookup, PartitionRef, ProduceData, Produced, ProducerIdentity,
+    TopicRef,
+};
+pub use highwater_node_runtime::transactions::{TransactionList, Transactions};
 pub use highwater_partition::{
     ActiveProducer, Condition, Fetched, FirstSequence, Isolation, KeyQuery, KeyRecords, NewRecord, OffsetQuery,
     TrafficCounts,
@@ -84,29 +80,16 @@ pub use highwater_partition::{
 pub use highwater_storage::StoreMetrics;
 pub use highwater_transactions::TransactionFilter;
 pub use memory::{BatchCache, ByteBudget, BytesPermit, OutboundBudget, OutboundBytes, Shortage};
-pub use node_fault::NodeFault;
-pub use node_report::{NodeReport, ReplicaRole, ReplicaState, SharedUser, StopPhase, TlsReport};
-pub use options::{BrokerOptions, ExternalAddresses};
 pub use partitions::{
     EndWatch, EndWatcher, Location, NewRecords, Partitions, PendingCheck, PendingProduce, RequestMetrics,
     SchemaChecks, Screening, StartAt, Submission, Subscribe, Subscription, SubscriptionRead, WriteTarget,
 };
 pub use queues::{HostQueues, QueueError, QueueOnTopic, Queues, REPLY_ADDRESS_PREFIX, ReplyMailbox, Routes};
-pub use remote::{
-    LeadersUpdate, Leadership, MetadataQuorum, MetadataReplica, NoRemote, Remote, RemoteProposed,
-};
-pub use replicas::{DamageMetrics, DamagedPartition};
-pub use request::{
-    ClusterDescription, ClusterRecovery, DeleteRecords, Fetch, FetchOutcome, FetchPartition, FoundOffset,
-    InTransaction, ListedOffsets, OffsetLookup, PartitionRef, ProduceData, Produced, ProducerIdentity,
-    TopicRef,
-};
 pub use topics::{
     AddPartitions, AddedPartitions, AlterTopic, CreateTopic, CreatedTopic, ListTopics, ListedTopics,
     PartitionDescription, PartitionOffsets, RestorableTopic, SchemasTopic, TopicDescription, TopicSummary,
     Topics,
 };
-pub use transactions::{TransactionList, Transactions};
 
 /// Newest feature level supported by this build.
 pub const FEATURE_LEVEL_NEWEST: u32 = highwater_controller::FeatureLevel::NEWEST.0;

@@ -22,16 +22,16 @@ mod write_target;
 use std::sync::{Arc, OnceLock, Weak};
 
 use futures_util::stream::BoxStream;
+use highwater_node_runtime::cluster::Cluster;
+use highwater_node_runtime::leaders::Leaders;
+use highwater_node_runtime::options::BrokerOptions;
+use highwater_node_runtime::remote::LeadersUpdate;
+use highwater_node_runtime::replicas::LocalReplicas;
+use highwater_node_runtime::transactions::Transactions;
 use highwater_types::{NodeId, PartitionId};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::Cluster;
-use crate::leaders::Leaders;
 use crate::memory::{BatchCache, ByteBudget, OutboundBudget};
-use crate::options::BrokerOptions;
-use crate::remote::LeadersUpdate;
-use crate::replicas::LocalReplicas;
-use crate::transactions::Transactions;
 
 pub use end_watch::{EndWatch, EndWatcher};
 pub use produce::{PendingProduce, Submission};

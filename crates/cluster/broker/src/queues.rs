@@ -18,6 +18,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_controller::{FeatureLevel, MetadataImage};
+use highwater_node_runtime::cluster::Cluster;
+use highwater_node_runtime::error::{BrokerError, LeaderHint};
 use highwater_routing::{
     ConnectionId, Destination, HostName, Queue, QueueOptions, RoutingChange, RoutingError, VirtualHosts,
 };
@@ -26,9 +28,6 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::Cluster;
-use crate::error::BrokerError;
-use crate::error::LeaderHint;
 use crate::topics::Topics;
 
 pub use error::QueueError;

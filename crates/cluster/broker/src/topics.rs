@@ -17,18 +17,17 @@ use std::time::Duration;
 use highwater_controller::{
     ChangedDefaults, FeatureLevel, MetadataCommand, MetadataError, MetadataImage, NodeMode, TopicRecord, place,
 };
+use highwater_node_runtime::cluster::{Cluster, SettingChanges, find_topic};
+use highwater_node_runtime::error::{BrokerError, refused};
+use highwater_node_runtime::replicas::LocalReplicas;
+use highwater_node_runtime::request::TopicRef;
 use highwater_types::limits::{PARTITIONS_PER_TOPIC_MAX, PARTITIONS_READY_WAIT_MS};
-use highwater_types::topic_config::CleanupPolicy;
-use highwater_types::topic_config::TWO_REPLICAS_WARNING;
+use highwater_types::topic_config::{CleanupPolicy, TWO_REPLICAS_WARNING};
 use highwater_types::{Clock, ErrorCode, NodeId, PartitionIndex, Random, TopicId, TopicName};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{Cluster, SettingChanges, find_topic};
-use crate::error::{BrokerError, refused};
 use crate::partitions::Partitions;
-use crate::replicas::LocalReplicas;
-use crate::request::TopicRef;
 
 pub(crate) use defaults::TopicDefaults;
 pub(crate) use internal::InternalTopic;

@@ -1,5 +1,4 @@
 //! The test program of this package. It has one module for each file, so that shared code is compiled and linked once.
 #![allow(clippy::unwrap_used, reason = "clippy exempts tests, but not their helpers")]
 
-mod layers;
 mod queues;

@@ -2,12 +2,12 @@
 //! the metadata, so it works even while other nodes are down.
 
 use highwater_controller::{MetadataCommand, PartitionRecord, TopicRecord};
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::PartitionRef;
 use highwater_types::{NodeId, PartitionIndex};
 
 use super::Admin;
 use super::reassignments::assigned;
-use crate::error::BrokerError;
-use crate::request::PartitionRef;
 
 /// A partition whose replicas are being moved.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,15 +8,15 @@ use highwater_controller::{
     BalancerMoves, DiskUse, MetadataCommand, NodeCondition, Observations, PartitionCondition, plan_next_moves,
     plan_troubles,
 };
+use highwater_node_runtime::cluster::find_topic;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::TopicRef;
 use highwater_types::dynamic_settings::{BALANCE_DEAD_NODE, BALANCE_DELAY};
 use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex};
 use tokio::time::{Instant, sleep};
 
 use super::balancer_status::{because, trouble_of};
 use super::{Admin, ClusterReports};
-use crate::cluster::find_topic;
-use crate::error::BrokerError;
-use crate::request::TopicRef;
 
 /// Interval at which the presence of the nodes is noted, and between rounds while replicas move.
 const TICK: Duration = Duration::from_millis(500);

@@ -11,14 +11,16 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use highwater_consensus::Link;
 use highwater_controller::{NodeRecord, TopicRecord};
+use highwater_node_runtime::cluster::{
+    CLIENT_LISTENER, EXTERNAL_CLIENT_LISTENER, KafkaListener, PEER_LISTENER, joining_voters,
+};
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::node_fault::NodeFault;
+use highwater_node_runtime::node_report::{NodeReport, ReplicaRole};
 use highwater_types::{ClusterId, ErrorCode, Gather as _, NodeId, PartitionId};
 use tokio::time::timeout;
 
 use super::{Admin, Balancing, ClusterReports};
-use crate::cluster::{CLIENT_LISTENER, EXTERNAL_CLIENT_LISTENER, KafkaListener, PEER_LISTENER, joining_voters};
-use crate::error::BrokerError;
-use crate::node_fault::NodeFault;
-use crate::node_report::{NodeReport, ReplicaRole};
 
 /// Timeout for fetching the report from a reachable node.
 const REPORT_DEADLINE: Duration = Duration::from_secs(2);

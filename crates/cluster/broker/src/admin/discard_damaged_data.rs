@@ -9,16 +9,16 @@
 //!
 //! The permission itself changes nothing in the cluster. The node's old incarnation is removed when the new one
 //! registers. The leader of each Raft group then adds the new incarnation in a committed membership change (see
-//! [`crate::upkeep`]).
+//! [`highwater_node_runtime::upkeep`]).
 
 use highwater_consensus::MemberStatus;
+use highwater_node_runtime::cluster::find_node;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::node_report::{ReplicaRole, ReplicaState};
 use highwater_types::limits::REFUSAL_EXAMPLES_MAX;
 use highwater_types::{ClusterId, ErrorCode, Incarnation, NodeId, PartitionId};
 
 use super::{Admin, ClusterReports};
-use crate::cluster::find_node;
-use crate::error::BrokerError;
-use crate::node_report::{ReplicaRole, ReplicaState};
 
 impl Admin {
     /// Decides whether a node may discard its corrupt data. The node sends this request itself, before it

@@ -5,11 +5,11 @@
 //! request returns once the preferred leader has taken over.
 
 use highwater_consensus::Fitness;
+use highwater_node_runtime::cluster::{find_partition, may_lead};
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::PartitionRef;
 
 use super::Admin;
-use crate::cluster::{find_partition, may_lead};
-use crate::error::BrokerError;
-use crate::request::PartitionRef;
 
 /// Outcome of an election.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,12 +7,12 @@
 use std::time::Duration;
 
 use highwater_consensus::RaftGroup;
+use highwater_node_runtime::replicas::OldData;
 use highwater_types::{PartitionId, mutant};
 use tokio::time::{Instant, sleep};
 
 use super::discard_damaged_data::why_needed;
 use super::{Admin, ClusterReports};
-use crate::replicas::OldData;
 
 /// Pause between two attempts, in which peers may have returned.
 const RETRY_AFTER: Duration = Duration::from_secs(1);

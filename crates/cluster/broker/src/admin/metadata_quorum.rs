@@ -1,11 +1,11 @@
 //! Reports how much of the cluster's metadata log each node has, as seen by the metadata leader.
 
 use highwater_consensus::MemberStatus;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::remote::{MetadataQuorum, MetadataReplica};
 use highwater_types::{ErrorCode, NodeId};
 
 use super::Admin;
-use crate::error::BrokerError;
-use crate::remote::{MetadataQuorum, MetadataReplica};
 
 impl Admin {
     /// Returns the replicas of the metadata. Asks the metadata leader if it is another node.

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use highwater_controller::MetadataImage;
+use highwater_node_runtime::node_report::ReplicaState;
+use highwater_node_runtime::replicas::{DamageMetrics, DamagedPartition};
 use highwater_partition::TrafficCounts;
 use highwater_storage::StoreMetrics;
 use highwater_types::{PartitionId, PartitionIndex, TopicId};
 
 use super::Admin;
 use super::partition_problems::is_under_replicated;
-use crate::node_report::ReplicaState;
-use crate::replicas::{DamageMetrics, DamagedPartition};
 
 /// Replication metrics. Cluster-wide values reflect this node's current view of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

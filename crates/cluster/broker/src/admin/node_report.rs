@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering;
 
 use highwater_consensus::MemberStatus;
 use highwater_controller::PartitionPhase;
+use highwater_node_runtime::node_fault::NodeFault;
+use highwater_node_runtime::node_report::NodeReport;
 use highwater_types::{Distribution, disk_report};
 
 use super::Admin;
-use crate::node_fault::NodeFault;
-use crate::node_report::NodeReport;
 
 impl Admin {
     /// Returns how full this node's disk is, or 0 if that is unknown.

@@ -1,6 +1,6 @@
 //! Node administration: sets the mode of a node and reports the node's progress toward it.
 //!
-//! The modes are stored in the metadata, and [`crate::upkeep`] puts them into effect. All requests are
+//! The modes are stored in the metadata, and [`highwater_node_runtime::upkeep`] puts them into effect. All requests are
 //! idempotent.
 
 use std::collections::BTreeSet;
@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use highwater_controller::{
     MetadataCommand, MetadataError, NodeMode, NodeRecord, Stuck, TopicRecord, plan_drain,
 };
+use highwater_node_runtime::cluster::{find_node, may_lead};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::{NodeId, PartitionId};
 
 use super::{Admin, ClusterReports, NodeStatus, ReassignmentProgress, StopCheck};
-use crate::cluster::{find_node, may_lead};
-use crate::error::BrokerError;
 
 /// Status of a node, including its progress toward the requested mode.
 #[derive(Debug, Clone)]

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_controller::{MetadataImage, PartitionRecord, TopicRecord};
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::node_report::{NodeReport, ReplicaState};
 use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex};
 
 use super::PartitionProblem;
-use crate::error::BrokerError;
-use crate::node_report::{NodeReport, ReplicaState};
 
 /// The reports from all nodes, and the metadata to compare them with.
 pub(super) struct ClusterReports {

@@ -7,12 +7,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_node_runtime::node_report::StopPhase;
 use highwater_types::{Gather as _, NodeId, PartitionId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{Admin, ClusterReports, StopCheck};
-use crate::node_report::StopPhase;
 
 /// A node that is not stopped after all must not lead nothing for ever, and keep the others from stopping.
 const ANNOUNCED_FOR: Duration = Duration::from_secs(120);

@@ -10,15 +10,15 @@ use highwater_controller::{
     MetadataCommand, MetadataImage, PartitionMove, PartitionRecord, TopicRecord, plan_balance, plan_drain,
     plan_replication,
 };
+use highwater_node_runtime::cluster::{find_node, find_partition, find_topic};
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::node_report::ReplicaState;
+use highwater_node_runtime::request::{PartitionRef, TopicRef};
 use highwater_types::limits::MOVES_PER_COMMAND_MAX;
 use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId};
 
 use super::nodes::{StuckPartition, cannot_leave};
 use super::{Admin, ClusterReports};
-use crate::cluster::{find_node, find_partition, find_topic};
-use crate::error::BrokerError;
-use crate::node_report::ReplicaState;
-use crate::request::{PartitionRef, TopicRef};
 
 /// Goal of a reassignment plan.
 #[derive(Debug, Clone)]

@@ -12,13 +12,13 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use highwater_consensus::{Losses, Member, NoSurvivor, RaftGroup, Survivor};
 use highwater_controller::{MetadataImage, PartitionRecord};
+use highwater_node_runtime::cluster::{find_partition, find_topic, leader_hint};
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::PartitionRef;
 use highwater_types::{ErrorCode, Gather as _, NodeId, Offset, PartitionId, limits};
 use tokio::time::{sleep, timeout};
 
 use super::{Admin, ClusterReports};
-use crate::cluster::{find_partition, find_topic, leader_hint};
-use crate::error::BrokerError;
-use crate::request::PartitionRef;
 
 /// Pause between two attempts, in which the other replicas may have started.
 const RETRY_AFTER: Duration = Duration::from_secs(1);

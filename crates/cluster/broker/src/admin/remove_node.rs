@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use highwater_controller::{MetadataCommand, MetadataImage, NodeMode, NodeRecord};
+use highwater_node_runtime::cluster::find_node;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::limits::REFUSAL_EXAMPLES_MAX;
 use highwater_types::{ErrorCode, Gather as _, Incarnation, NodeId};
 
 use super::Admin;
 use super::partition_problems::list;
-use crate::cluster::find_node;
-use crate::error::BrokerError;
 
 /// A request to permanently remove a node from the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -10,13 +10,13 @@
 use std::time::Duration;
 
 use highwater_controller::{FeatureLevel, MetadataCommand, NodeRecord, codec};
+use highwater_node_runtime::cluster::{CLIENT_LISTENER, find_node};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::{ClusterId, ErrorCode, Incarnation, NodeId};
 use tokio::time::timeout;
 
 use super::Admin;
 use super::discard_damaged_data::{examples, partitions_needing};
-use crate::cluster::{CLIENT_LISTENER, find_node};
-use crate::error::BrokerError;
 
 /// Time that the registered process has to answer. Replacing a machine that is switched off takes this much longer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);

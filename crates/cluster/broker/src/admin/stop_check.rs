@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 
 use highwater_controller::{NodeMode, PartitionRecord};
+use highwater_node_runtime::node_report::{ReplicaRole, StopPhase};
 use highwater_types::{NodeId, PartitionId};
 
 use super::{ClusterReports, StuckPartition};
-use crate::node_report::{ReplicaRole, StopPhase};
 
 /// What would lose its majority if a node stopped now.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -105,9 +105,9 @@ mod tests {
     use highwater_types::ErrorCode;
 
     use super::*;
-    use crate::error::BrokerError;
     use crate::fixtures::{id, image, state};
-    use crate::node_report::NodeReport;
+    use highwater_node_runtime::error::BrokerError;
+    use highwater_node_runtime::node_report::NodeReport;
 
     fn healthy() -> ClusterReports {
         let report = NodeReport { metadata_version: u64::MAX, ..NodeReport::default() };

@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use highwater_consensus::Fitness;
 use highwater_controller::{MetadataCommand, MetadataImage, PartitionMove, PartitionRecord};
+use highwater_node_runtime::cluster::{find_node, find_partition, may_lead};
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::PartitionRef;
 use highwater_types::{ErrorCode, NodeId};
 use tokio::time::{sleep, timeout};
 
 use super::Admin;
 use super::partition_problems::list;
-use crate::cluster::{find_node, find_partition, may_lead};
-use crate::error::BrokerError;
-use crate::request::PartitionRef;
 
 /// Timeout for the new leader to take over.
 const TRANSFER_DEADLINE: Duration = Duration::from_secs(10);

@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use highwater_archive::{Call, PartitionEntry, Step, StepAnswer, StepCall};
 use highwater_controller::MetadataImage;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::topic_name::GROUPS_TOPIC;
 use highwater_types::{Gather as _, NodeId, PartitionId};
 use tokio::time::{Instant, sleep};
 
 use super::draft::Draft;
 use super::{Backups, RETRY_PAUSE, Work, unavailable};
-use crate::error::BrokerError;
 
 /// The wait outlasts an election. After that, a partition keeps its entry of the previous point.
 pub(super) const ANSWER_WAIT: Duration = Duration::from_secs(10);

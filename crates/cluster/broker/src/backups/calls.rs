@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_archive::{Answer, Call};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::NodeId;
 use tokio::time::sleep;
 
 use super::{Backups, unavailable};
-use crate::error::BrokerError;
 
 /// A call has no deadline, because an upload may take minutes. The caller checks this often whether the node is alive.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(500);

@@ -7,11 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_archive::{ArchiveError, ClaimKey};
 use highwater_controller::{BackupChange, ClaimId, MetadataImage};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::dynamic_settings::needs_bucket;
 use tokio::time::sleep;
 
 use super::{Backups, Work, unavailable};
-use crate::error::BrokerError;
 
 const CLAIM_TEXT: &[u8] = b"The nodes of a Highwater cluster recognize their bucket by this object.\n";
 

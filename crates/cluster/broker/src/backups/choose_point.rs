@@ -2,12 +2,12 @@
 
 use futures_util::future::BoxFuture;
 use highwater_controller::FeatureLevel;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::{ClusterId, ErrorCode, PointNumber, RestorePointId, TimestampMs};
 
 use super::Backups;
 use super::cluster_names::offer;
 use super::resolve_fork::require_one_history;
-use crate::error::BrokerError;
 
 /// Chooses the newest restore point that meets all conditions.
 #[derive(Debug, Clone, Default)]

@@ -3,10 +3,10 @@
 //! A cluster also answers to its generated name, which tells two with the same `cluster.name` apart.
 
 use futures_util::future::BoxFuture;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::{ClusterId, RestorePointId};
 
 use super::Backups;
-use crate::error::BrokerError;
 
 /// The search for a name skips a damaged point, but does not download a whole folder of them.
 const POINTS_TRIED_MAX: usize = 3;

@@ -7,13 +7,13 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared};
 use highwater_archive::{Archive, Stock};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::wording::{STILL_LISTING, counted};
 use highwater_types::{RestorePointId, TopicId};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::{Backups, unavailable};
-use crate::error::BrokerError;
 
 /// Leaves time within the caller's deadline. A longer listing goes on, and a further call gets its result.
 const CHECK_WAIT: Duration = Duration::from_secs(5);

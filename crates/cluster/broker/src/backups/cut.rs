@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use highwater_archive::Step;
 use highwater_controller::{FeatureLevel, MetadataImage};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::topic_name::SCHEMAS_TOPIC;
 use highwater_types::{Gather as _, TopicId};
 use tokio::time::{sleep, timeout};
 
 use super::ask_leaders::{ANSWER_WAIT, Entries, partitions_of, shards_of};
 use super::{Backups, RETRY_PAUSE, unavailable};
-use crate::error::BrokerError;
 
 /// A cut takes milliseconds. Commits wait this long only if a node fails meanwhile, or the cluster is huge.
 const PAUSES: [Duration; 3] = [Duration::from_millis(500), Duration::from_secs(2), Duration::from_secs(8)];

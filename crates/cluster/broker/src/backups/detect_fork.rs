@@ -9,11 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_archive::{Archive, ArchiveError};
 use highwater_controller::BackupChange;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::{ClusterId, Stamp};
 use tokio::time::sleep;
 
 use super::{Backups, Work};
-use crate::error::BrokerError;
 
 /// The highest stamp would do, but the listing of a directory may miss files that come and go meanwhile.
 const STAMPS_KEPT: usize = 32;

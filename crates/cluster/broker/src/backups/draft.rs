@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use highwater_archive::{ArchiveError, PackKey, PartitionEntry, RestorePoint, SavedDraft, StepAnswer};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::dynamic_settings::{BACKUP_INTERVAL, BACKUP_RETENTION};
 use highwater_types::limits::PACK_REUSE_MS_MAX;
 use highwater_types::{Gather as _, PointNumber, RestorePointId};
@@ -12,7 +13,6 @@ use tokio::time::Instant;
 
 use super::Backups;
 use super::ask_leaders::{Entries, by_id};
-use crate::error::BrokerError;
 
 /// After a save, the next one waits this many times as long, so that a large draft leaves a slow link to the records.
 const PAUSE_FACTOR: u32 = 10;

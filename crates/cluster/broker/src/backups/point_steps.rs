@@ -5,12 +5,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use highwater_archive::{PartitionEntry, Step, StepAnswer, StepCall};
 use highwater_group_coordinator::AppliedGroups;
+use highwater_node_runtime::error::BrokerError;
 use highwater_partition::{Archiver, ArchiverOptions};
 use highwater_storage::disk::blocking;
 use highwater_types::PauseToken;
 
 use super::Backups;
-use crate::error::BrokerError;
 
 impl Backups {
     /// The answer leaves out the partitions for which this node cannot answer.

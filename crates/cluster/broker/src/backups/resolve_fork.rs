@@ -6,12 +6,12 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use highwater_archive::{Archive, ArchiveError, Call, PointKind, PointRequest, total_bytes};
 use highwater_controller::BackupRecords;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::{RestorePointId, Stamp, TimestampMs};
 use tokio::time::{Instant, sleep};
 
 use super::detect_fork::{Folder, delete_stamps, list_stamps};
 use super::{Backups, PointChoice, RETRY_PAUSE, metadata_of};
-use crate::error::BrokerError;
 
 /// Limits the points that are downloaded to find histories, and to describe them.
 const BRANCHES_MAX: usize = 8;

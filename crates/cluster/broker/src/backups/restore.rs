@@ -8,6 +8,7 @@ use highwater_controller::{
     BackupChange, MetadataCommand, MetadataError, MetadataImage, RestoreTime, RestoredFrom, TopicRecord,
     plan_cluster_restore, restored_topic,
 };
+use highwater_node_runtime::error::{BrokerError, refused};
 use highwater_types::limits::BATCH_BYTES_MAX;
 use highwater_types::topic_config::SCHEMA_SETTINGS;
 use highwater_types::{ConfigOverrides, ErrorCode, MetadataVersion, RestorePointId, TopicConfig, TopicId};
@@ -16,7 +17,6 @@ use super::choose_point::Source;
 use super::cut::registry_of;
 use super::take_point::is_of_queue;
 use super::{Backups, PointChoice, unavailable};
-use crate::error::{BrokerError, refused};
 
 /// A request to bring back one topic.
 #[derive(Debug, Clone, Default)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use highwater_archive::{Call, PointKind, PointRequest};
 use highwater_controller::{ClaimId, MetadataImage};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::dynamic_settings::BACKUP_INTERVAL;
 use highwater_types::{RestorePointId, TimestampMs};
 use tokio::time::timeout;
@@ -12,7 +13,6 @@ use tokio::time::timeout;
 use super::check_bucket::is_needed;
 use super::draft::Draft;
 use super::{Backups, RETRY_PAUSE, Work};
-use crate::error::BrokerError;
 
 /// The answer to a request for a restore point. The caller repeats the request with `since` until it has the point.
 #[derive(Debug, Clone, Copy)]

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use highwater_archive::{Archive, Stock};
 use highwater_controller::SettingsRecords;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::RestorePointId;
 use highwater_types::dynamic_settings::BACKUP_INTERVAL;
 use tokio::time::{Instant, sleep};
 
 use super::check_bucket::is_needed;
 use super::{Backups, Work, metadata_of};
-use crate::error::BrokerError;
 
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 /// A large bucket takes long to list, so the pause grows with it.

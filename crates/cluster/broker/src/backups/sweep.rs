@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use highwater_archive::{ObjectKey, PartitionEntry, RestorePoint, Roots};
 use highwater_controller::{BackupChange, MetadataImage, PartitionPhase, Pin};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::dynamic_settings::BACKUP_RETENTION;
 use highwater_types::{Gather as _, RestorePointId, TopicId, mutant};
 use tokio::time::sleep;
@@ -16,7 +17,6 @@ use super::detect_fork::Folder;
 use super::find_garbage::GarbageSearch;
 use super::resolve_fork::predecessor;
 use super::{Backups, Work, metadata_of};
-use crate::error::BrokerError;
 
 impl Backups {
     pub(super) async fn sweep(&self, every: Duration) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use highwater_archive::{PartitionEntry, PointKind, RestorePoint, Step};
 use highwater_controller::{BackupChange, ClaimId, FeatureLevel, MetadataImage, PartitionPhase, codec};
+use highwater_node_runtime::error::BrokerError;
 use highwater_transactions::TransactionFilter;
 use highwater_types::topic_name::GROUPS_TOPIC;
 use highwater_types::{RestorePointId, TimestampMs, TopicId};
@@ -16,7 +17,6 @@ use super::cut::Cut;
 use super::draft::Draft;
 use super::schedule_points::WantedPoint;
 use super::{Backups, metadata_of, unavailable};
-use crate::error::BrokerError;
 
 /// The second cut has little left to upload, so it rarely meets another change.
 const CUTS_MAX: u32 = 3;

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use highwater_node_runtime::error::BrokerError;
 use highwater_partition::{Archiver, PartitionError, StepOutcome};
 use highwater_types::dynamic_settings::CLEANER_MEMORY;
 use highwater_types::{ErrorCode, PartitionId};
 use tokio::time::{Instant, sleep};
 
 use super::{Backups, CONCURRENT_TRANSFERS, Work};
-use crate::error::BrokerError;
 
 impl Backups {
     pub(super) async fn upload(&self, every: Duration) {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use highwater_archive::{Archive, ArchiveError, Object, ObjectRecord, Step, total_bytes};
 use highwater_controller::MetadataImage;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::{PartitionId, RestorePointId};
 use tokio::time::Instant;
 
 use super::choose_point::Source;
 use super::{Backups, CONCURRENT_TRANSFERS, PointChoice, metadata_of};
-use crate::error::BrokerError;
 
 /// After this time, a call begins no further download, so that it ends within the client's deadline.
 const CALL_TIME: Duration = Duration::from_secs(2);

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use highwater_consumer_groups::{Coordinator, Group, GroupKind, GroupName, GroupPhase, GroupsError};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::{NodeId, PartitionId, PartitionIndex};
 
 use super::ConsumerGroups;
 use super::coordinator::refused;
 use super::offsets::partitions_with_start;
-use crate::error::BrokerError;
 
 /// Consecutive groups in the order of their names.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,11 +14,11 @@ use highwater_consumer_groups::classic::{
 };
 use highwater_consumer_groups::{GroupsError, Subscription};
 use highwater_group_coordinator::HeartbeatWakeup;
+use highwater_node_runtime::error::BrokerError;
 use tokio::time::sleep;
 
 use super::ConsumerGroups;
 use super::coordinator::{no_coordinator, refused};
-use crate::error::BrokerError;
 
 /// A pending request is repeated this many times per session timeout, to keep the member's session alive. After
 /// a wakeup, it is also repeated immediately.

@@ -8,15 +8,15 @@ use highwater_consensus::RaftGroup;
 use highwater_consumer_groups::{GroupName, GroupsError};
 use highwater_controller::{FeatureLevel, MetadataImage};
 use highwater_group_coordinator::{CoordinatorError, Shard};
+use highwater_node_runtime::cluster::leader_hint;
+use highwater_node_runtime::coordinator_error::explain;
+use highwater_node_runtime::error::{BrokerError, LeaderHint};
 use highwater_types::topic_name::GROUPS_TOPIC;
 use highwater_types::{ErrorCode, NodeId, PartitionId};
 use tokio::time::timeout;
 
 use super::ConsumerGroups;
 use super::shard_of_group::{shard_of, shards_of};
-use crate::cluster::leader_hint;
-use crate::coordinator_error::explain;
-use crate::error::{BrokerError, LeaderHint};
 use crate::topics::CreateTopic;
 
 /// Maximum time that a group request waits for a coordinator to be elected.

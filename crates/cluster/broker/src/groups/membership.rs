@@ -7,12 +7,12 @@ use highwater_consumer_groups::{
     MemberId, Subscription,
 };
 use highwater_controller::FeatureLevel;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::ErrorCode;
 use tokio::time::{sleep, timeout};
 
 use super::ConsumerGroups;
 use super::coordinator::{no_coordinator, refused};
-use crate::error::BrokerError;
 
 /// Maximum time that a join waits for a metadata refresh.
 const METADATA_WAIT: Duration = Duration::from_secs(1);

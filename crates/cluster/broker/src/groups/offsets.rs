@@ -8,15 +8,15 @@ use highwater_consumer_groups::{
     TopicPartitions,
 };
 use highwater_controller::MetadataImage;
+use highwater_node_runtime::cluster::{find_partition, find_topic};
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::{InTransaction, PartitionRef};
 use highwater_transactions::{Producer, StagedOffsets, TransactionKey};
 use highwater_types::{ErrorCode, Gather as _, LeaderEpoch, Offset, PartitionId, PartitionIndex, mutant};
 use tokio::time::Instant;
 
 use super::ConsumerGroups;
 use super::coordinator::{no_coordinator, refused};
-use crate::cluster::{find_partition, find_topic};
-use crate::error::BrokerError;
-use crate::request::{InTransaction, PartitionRef};
 
 /// An offset to commit for one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]

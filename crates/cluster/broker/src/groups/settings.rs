@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use highwater_consumer_groups::GroupName;
 use highwater_controller::SettingsScope;
+use highwater_node_runtime::cluster::SettingChanges;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::dynamic_settings::{
     CONSUMER_ASSIGNMENT_INTERVAL, CONSUMER_HEARTBEAT_INTERVAL, CONSUMER_SESSION_TIMEOUT,
     SHARE_HEARTBEAT_INTERVAL, SHARE_SESSION_TIMEOUT,
@@ -11,8 +13,6 @@ use highwater_types::dynamic_settings::{
 use highwater_types::{ConfigOverrides, ErrorCode};
 
 use super::ConsumerGroups;
-use crate::cluster::SettingChanges;
-use crate::error::BrokerError;
 
 /// Time that a member of a share group has to acknowledge a record. The same as Kafka's default.
 const RECORD_LOCK_DURATION: Duration = Duration::from_secs(30);

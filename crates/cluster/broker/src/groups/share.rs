@@ -11,13 +11,13 @@ use highwater_consumer_groups::share::{
 };
 use highwater_consumer_groups::{Coordinator, Decision, GroupName, GroupsError, MemberId, Now, TopicCatalog};
 use highwater_group_coordinator::{CoordinatorError, HeartbeatWakeup, Shard};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::{LeaderEpoch, NodeId, Offset, PartitionId};
 use tokio::time::{Instant, sleep};
 
 use super::ConsumerGroups;
 use super::coordinator::no_coordinator;
 use super::shard_of_group::{shard_of, shards_of};
-use crate::error::BrokerError;
 
 /// All functions return `NOT_LEADER`, with a leader hint, if another node coordinates the group.
 /// [`ConsumerGroups::ensure_shards`] must be called first.

@@ -7,12 +7,12 @@ use futures_util::future::join_all;
 use highwater_consumer_groups::share::{QueueLength, QueueState};
 use highwater_consumer_groups::{Coordinator, GroupName, GroupsError, TopicPartitions};
 use highwater_controller::FeatureLevel;
+use highwater_node_runtime::error::BrokerError;
 use highwater_routing::{HostName, Queue};
 use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
 
 use super::ConsumerGroups;
 use super::coordinator::refused;
-use crate::error::BrokerError;
 
 /// A share group.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,12 +1,12 @@
 //! Resets and deletes the offsets of share groups that have no consumers.
 
 use highwater_consumer_groups::GroupName;
+use highwater_node_runtime::cluster::{find_partition, find_topic};
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::{PartitionRef, TopicRef};
 use highwater_types::{Gather as _, Offset, TopicId};
 
 use super::ConsumerGroups;
-use crate::cluster::{find_partition, find_topic};
-use crate::error::BrokerError;
-use crate::request::{PartitionRef, TopicRef};
 
 /// For each entry of a request, the id of its topic, or the reason why the entry was left out.
 type Results = Vec<Result<TopicId, BrokerError>>;

@@ -1,11 +1,11 @@
 //! Lists the idempotent producers of a partition.
 
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::TopicRef;
 use highwater_partition::ActiveProducer;
 use highwater_types::PartitionIndex;
 
 use super::Partitions;
-use crate::error::BrokerError;
-use crate::request::TopicRef;
 
 impl Partitions {
     /// Returns the idempotent producers that a partition keeps state for, ordered by id.

@@ -1,13 +1,13 @@
 //! Starts and describes the compaction of a partition that this node leads.
 
 use highwater_controller::FeatureLevel;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::TopicRef;
 use highwater_partition::CompactionDescription;
 use highwater_types::{ErrorCode, Offset, PartitionIndex};
 
 use super::Partitions;
 use super::route::Route;
-use crate::error::BrokerError;
-use crate::request::TopicRef;
 
 impl Partitions {
     /// See [`highwater_partition::Partition::compact_now`].

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use highwater_node_runtime::request::TopicRef;
 use highwater_partition::{DataWaiter, Isolation, ReadFrom, WaitRegistration};
 use highwater_types::{Offset, PartitionIndex};
 use tokio::sync::Notify;
@@ -9,7 +10,6 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
 use super::Partitions;
-use crate::request::TopicRef;
 
 /// Watches the ends of partitions that this node leads, for one reader.
 pub struct EndWatcher {

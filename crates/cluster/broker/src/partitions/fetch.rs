@@ -5,6 +5,8 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::{Fetch, FetchOutcome, FetchPartition};
 use highwater_partition::{DataWaiter, Fetched, Isolation, PartitionError, ReadFrom};
 use highwater_records::split_compacted_batches;
 use highwater_types::topic_name::DELAYED_TOPIC;
@@ -14,8 +16,6 @@ use tokio::time::{Instant, sleep_until};
 
 use super::request_metrics::Operation;
 use super::{Partitions, Route};
-use crate::error::BrokerError;
-use crate::request::{Fetch, FetchOutcome, FetchPartition};
 
 /// How much longer than `max_wait` a fetch waits for cold records, if it has nothing else to return.
 const BUCKET_WAIT: Duration = Duration::from_secs(4);

@@ -1,11 +1,11 @@
 //! Limits the total size of the node's pending produce requests. When the limit is reached, new produce
 //! requests have to wait.
 
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::ErrorCode;
 use tokio::time::Instant;
 
 use super::Partitions;
-use crate::error::BrokerError;
 use crate::memory::BytesPermit;
 
 impl Partitions {

@@ -3,11 +3,11 @@
 
 use std::cmp::Ordering::{Equal, Greater, Less};
 
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::TopicRef;
 use highwater_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionId, PartitionIndex, mutant};
 
 use super::{Partitions, Route};
-use crate::error::BrokerError;
-use crate::request::TopicRef;
 
 impl Partitions {
     /// Returns a partition's leader and leader epoch, if this node knows them.

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_controller::{MetadataImage, TopicRecord};
+use highwater_node_runtime::cluster::find_topic;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::{DeleteRecords, FoundOffset, ListedOffsets, OffsetLookup, TopicRef};
 use highwater_partition::{DeleteBefore, OffsetQuery};
 use highwater_types::{LogEnds, NodeId, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, limits};
 use tokio::time::Instant;
 
 use super::{Partitions, Route};
-use crate::cluster::find_topic;
-use crate::error::BrokerError;
-use crate::request::{DeleteRecords, FoundOffset, ListedOffsets, OffsetLookup, TopicRef};
 
 impl Partitions {
     /// Runs several offset queries on one topic. Each query succeeds or fails independently.

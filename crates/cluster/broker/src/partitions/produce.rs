@@ -7,6 +7,8 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::{InTransaction, ProduceData, Produced};
 use highwater_partition::{AppendHold, Appended, Condition, NewAppend, PartitionError, WriterBatch};
 use highwater_records::{Batch, RecordsError};
 use highwater_transactions::Producer;
@@ -19,9 +21,7 @@ use super::Partitions;
 use super::Route;
 use super::request_metrics::Operation;
 use super::schema_checks::{NewRecords, PendingCheck, SchemaCheck};
-use crate::error::BrokerError;
 use crate::memory::BytesPermit;
-use crate::request::{InTransaction, ProduceData, Produced};
 
 /// A batch that is queued for append. Resolves once the batch is committed: it is then readable, and durable on
 /// a majority of the replicas, as defined by the topic's `durability`. Dropping the future does not cancel the

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::TopicRef;
 use highwater_partition::{KeyQuery, KeyRecords, PartitionError};
 use highwater_types::PartitionIndex;
 use tokio::time::{Instant, sleep_until};
 
 use super::Partitions;
 use super::request_metrics::Operation;
-use crate::error::BrokerError;
-use crate::request::TopicRef;
 
 impl Partitions {
     /// Reads a key from a partition that this node leads. Waits for at most `wait` if it has no record there yet.

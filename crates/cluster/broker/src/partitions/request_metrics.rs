@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::{Distribution, Histogram};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Partitions;
-use crate::error::BrokerError;
 
 /// Upper bound of the first histogram bucket, in microseconds.
 pub(crate) const LATENCY_FIRST_BOUND_US: u64 = 64;

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use highwater_controller::{MetadataImage, PartitionRecord, TopicRecord};
+use highwater_node_runtime::cluster::{find_topic, leader_hint, no_such_partition};
+use highwater_node_runtime::error::{BrokerError, LeaderHint};
+use highwater_node_runtime::request::TopicRef;
 use highwater_partition::{Partition, PartitionError};
 use highwater_types::{ErrorCode, NodeId, PartitionId, PartitionIndex, ProducerId, Term, TopicName};
 
 use super::Partitions;
-use crate::cluster::{find_topic, leader_hint, no_such_partition};
-use crate::error::{BrokerError, LeaderHint};
-use crate::request::TopicRef;
 
 /// Term of a partition's first leader.
 const FIRST_TERM: Term = Term(1);

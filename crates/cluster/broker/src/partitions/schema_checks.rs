@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 
 use futures_util::future::BoxFuture;
 use highwater_controller::TopicRecord;
+use highwater_node_runtime::error::BrokerError;
 use highwater_partition::NewRecord;
 use highwater_records::{Batch, Inspector, RecordsError};
 use highwater_types::limits::BATCH_DECOMPRESSED_BYTES_MAX;
@@ -15,7 +16,6 @@ use highwater_types::{TopicId, TopicName};
 use tokio::time::Instant;
 
 use super::Partitions;
-use crate::error::BrokerError;
 
 /// Decides whether records follow the rules of their topic.
 pub trait SchemaChecks: Send + Sync {

@@ -3,6 +3,9 @@
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
+use highwater_node_runtime::cluster::find_topic;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::TopicRef;
 use highwater_partition::{DataWaiter, Fetched, Isolation, OffsetQuery, ReadFrom, WaitRegistration};
 use highwater_types::{Offset, PartitionIndex, TimestampMs, TopicId, limits};
 use tokio::time::Instant;
@@ -10,9 +13,6 @@ use tokio::time::Instant;
 use super::fetch::count_read;
 use super::request_metrics::Operation;
 use super::{Partitions, Route};
-use crate::cluster::find_topic;
-use crate::error::BrokerError;
-use crate::request::TopicRef;
 
 /// A request to subscribe to a topic.
 #[derive(Debug, Clone)]

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use highwater_controller::{FeatureLevel, MetadataImage, PartitionPhase, TopicRecord};
+use highwater_node_runtime::cluster::find_topic;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::TopicRef;
 use highwater_partition::{KeyHome, PartitionError, check_batch, check_stored_size, plain_bytes_max};
 use highwater_records::Batch;
 use highwater_types::{PartitionIndex, TimestampMs, TopicId};
@@ -11,9 +14,6 @@ use tokio::time::Instant;
 use super::Partitions;
 use super::produce::only_readable;
 use super::schema_checks::{NewRecords, PendingCheck, SchemaCheck};
-use crate::cluster::find_topic;
-use crate::error::BrokerError;
-use crate::request::TopicRef;
 
 /// A topic that clients can write to, in one version of the metadata.
 pub struct WriteTarget {

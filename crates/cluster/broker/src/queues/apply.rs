@@ -2,12 +2,12 @@
 
 use futures_util::future::BoxFuture;
 use highwater_controller::{HostStep, MetadataError};
+use highwater_node_runtime::error::{BrokerError, refused};
 use highwater_routing::{HostChange, HostName, Queue, RoutingChange};
 use highwater_types::TopicId;
 use highwater_types::limits::HOST_CHANGES_PER_COMMAND_MAX;
 
 use super::{QueueError, Queues};
-use crate::error::{BrokerError, refused};
 
 impl Queues {
     /// Commits any number of changes in order, and waits until new queues have leaders. On return, all reachable nodes

@@ -1,8 +1,7 @@
 //! Errors from requests for exchanges, queues and bindings.
 
+use highwater_node_runtime::error::BrokerError;
 use highwater_routing::RoutingError;
-
-use crate::error::BrokerError;
 
 /// Reason why a request for exchanges, queues or bindings failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

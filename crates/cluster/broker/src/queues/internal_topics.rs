@@ -2,12 +2,12 @@
 //! created when it is first needed.
 
 use highwater_controller::FeatureLevel;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::TopicId;
 use highwater_types::limits::DELAY_LEVELS;
 use highwater_types::topic_name::{DELAYED_TOPIC, STRAGGLERS_TOPIC};
 
 use super::Queues;
-use crate::error::BrokerError;
 use crate::topics::InternalTopic;
 
 /// Each partition is a level that messages pass through until their delay is over.

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use highwater_controller::{MetadataImage, NodeMode};
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::options::BrokerOptions;
 use highwater_types::ErrorCode;
 use tokio::time::timeout;
 
 use super::Topics;
-use crate::error::BrokerError;
-use crate::options::BrokerOptions;
 
 /// Upper limit for the default replication factor.
 const DEFAULT_REPLICATION_FACTOR_MAX: u32 = 3;

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use highwater_controller::{MetadataImage, PartitionRecord, TopicRecord};
+use highwater_node_runtime::cluster::find_topic;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::TopicRef;
 use highwater_partition::PartitionError;
 use highwater_types::topic_name::GROUPS_TOPIC;
 use highwater_types::{ErrorCode, PartitionId, PartitionIndex};
 
 use super::{PartitionDescription, PartitionOffsets, TopicDescription, Topics, summary};
-use crate::cluster::find_topic;
-use crate::error::BrokerError;
-use crate::request::TopicRef;
 
 impl Topics {
     /// Describes a topic. Only a partition's leader knows its watermarks. For partitions led by other nodes,

@@ -1,10 +1,10 @@
 //! The internal topics that store records. Each is created when it is first needed.
 
 use highwater_controller::FeatureLevel;
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::{ErrorCode, TopicId};
 
 use super::{CreateTopic, Topics};
-use crate::error::BrokerError;
 
 /// Records stay until a node deletes them, and can be as large as the messages of queues.
 const SETTINGS: [(&str, &str); 3] =

@@ -4,11 +4,10 @@
 use std::time::Duration;
 
 use highwater_controller::ChangedDefaults;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::node_report::ReplicaState;
+use highwater_node_runtime::request::TopicRef;
 use highwater_types::{ConfigOverrides, NamePart, NodeId, Offset, PartitionIndex, TopicId};
-
-use crate::error::BrokerError;
-use crate::node_report::ReplicaState;
-use crate::request::TopicRef;
 
 /// A request to create a topic.
 #[derive(Debug, Clone)]

@@ -2,10 +2,10 @@
 
 use futures_util::future::BoxFuture;
 use highwater_controller::{FeatureLevel, RestoreTime};
+use highwater_node_runtime::error::BrokerError;
 use highwater_types::topic_name::SCHEMAS_TOPIC;
 
 use super::{InternalTopic, Topics};
-use crate::error::BrokerError;
 
 const SCHEMAS: InternalTopic = InternalTopic {
     name: SCHEMAS_TOPIC,

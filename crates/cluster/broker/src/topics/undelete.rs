@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 
 use highwater_controller::MetadataCommand;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::TopicRef;
 use highwater_types::{ErrorCode, TimestampMs, TopicId};
 
 use super::{Topics, answer_by};
-use crate::error::BrokerError;
-use crate::request::TopicRef;
 
 /// A deleted topic that can be brought back.
 #[derive(Debug, Clone, PartialEq, Eq)]
