@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join};
+use highwater_admin::Admin;
 use highwater_archive::Archive;
 use highwater_consensus::{ConsensusError, RaftHost};
 use highwater_node_runtime::cluster::topic_catalog::ClusterTopics;
@@ -20,7 +21,6 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::admin::Admin;
 use crate::backups::Backups;
 use crate::groups::ConsumerGroups;
 use crate::partitions::{Partitions, RequestMetrics};

@@ -22,23 +22,14 @@
 //! - Errors have no offset field, because an offset in a response always means success.
 //! - Readers never poll. Each partition wakes the readers that are waiting for its records.
 
-mod admin;
 mod backups;
 mod broker;
-#[cfg(test)]
-mod fixtures;
 mod groups;
 mod memory;
 mod partitions;
 mod queues;
 mod topics;
 
-pub use admin::{
-    Admin, Balancing, CatchUp, ClusterStatus, LogDirectory, MovingPartition, NodeDescription, NodeProgress,
-    NodeStatus, PartitionProblem, PlannedMove, PlannedReassignment, PreferredElection, ReassignmentGoal,
-    ReassignmentPlan, ReassignmentProgress, Recovery, RemoveNode, ReplicaSize, ReplicationMetrics, StopCheck,
-    StopProgress, StuckPartition, TopicMetrics,
-};
 pub use backups::{
     BackupStatus, Backups, BucketReport, PointChoice, PointKind, RequestedPoint, RestoreMode, RestoreTopic,
     Restored, SavedCluster, Standby, Verified,
@@ -47,6 +38,12 @@ pub use broker::Broker;
 pub use groups::{
     CommitOffsets, ConsumerGroups, FetchedOffset, GroupDescription, GroupRange, GroupSummary, Heartbeat,
     NewOffset, OffsetReader, QueueMetrics, ShareGroupDescription, ShareProgress,
+};
+pub use highwater_admin::{
+    Admin, Balancing, CatchUp, ClusterStatus, LogDirectory, MovingPartition, NodeDescription, NodeProgress,
+    NodeStatus, PartitionProblem, PlannedMove, PlannedReassignment, PreferredElection, ReassignmentGoal,
+    ReassignmentPlan, ReassignmentProgress, Recovery, RemoveNode, ReplicaSize, ReplicationMetrics, StopCheck,
+    StopProgress, StuckPartition, TopicMetrics,
 };
 pub use highwater_consensus::Survivor;
 pub use highwater_controller::{

@@ -21,7 +21,7 @@ const LOOK_ANYWAY: Duration = Duration::from_secs(30);
 
 impl Admin {
     /// Heals quarantined replicas until the future is dropped. A read-only node cannot store a repair.
-    pub(crate) async fn heal_replicas(&self) {
+    pub async fn heal_replicas(&self) {
         while self.cluster.read_only().is_none() && !mutant!(QuarantineStays) {
             let (quarantined, mut reports) = (self.replicas.quarantined_groups(), None);
             for (id, group) in &quarantined {

@@ -1,7 +1,7 @@
 //! Operator requests: cluster status, node modes, node removal, reassignments, leader transfers and metrics.
 //!
-//! Requests that change the cluster only write the desired state to the metadata. The [`highwater_node_runtime::upkeep`] tasks
-//! on the affected nodes then apply it. The [`balancer`] makes such requests in the place of an operator.
+//! Requests that change the cluster only write the desired state to the metadata. The `upkeep` tasks
+//! on the affected nodes then apply it. The `balancer` makes such requests in the place of an operator.
 
 mod assign_replicas;
 mod balancer;
@@ -10,6 +10,8 @@ mod catch_up;
 mod cluster_status;
 mod discard_damaged_data;
 mod elect_leaders;
+#[cfg(test)]
+mod fixtures;
 mod heal_replicas;
 mod log_directory;
 mod metadata_quorum;
@@ -81,7 +83,8 @@ pub struct Admin {
 type SharedUsers = dyn Fn(&str) -> Vec<SharedUser> + Send + Sync;
 
 impl Admin {
-    pub(crate) fn new(
+    /// Creates the component, and starts no task.
+    pub fn new(
         cluster: Arc<Cluster>,
         leaders: Arc<Leaders>,
         replicas: Arc<LocalReplicas>,

@@ -140,7 +140,7 @@ impl Admin {
 
     /// Drops moves that change nothing and validates the rest. Returns the remaining moves and the replication
     /// factors that change as a result.
-    pub(super) fn check_moves(
+    pub(crate) fn check_moves(
         &self,
         image: &MetadataImage,
         mut moves: Vec<PartitionMove>,
@@ -298,7 +298,7 @@ impl Admin {
     }
 
     /// Returns the reassignments in progress for partitions that match `is_included`.
-    pub(super) fn reassignments(
+    pub(crate) fn reassignments(
         &self,
         reports: &ClusterReports,
         is_included: impl Fn(&PartitionRecord) -> bool,
@@ -361,7 +361,7 @@ fn planned(reports: &ClusterReports, wanted: PartitionMove) -> Option<PlannedMov
 }
 
 /// Creates the moves for [`ReassignmentGoal::Assign`].
-pub(super) fn assigned(
+pub(crate) fn assigned(
     image: &MetadataImage,
     wanted: &[(PartitionRef, Vec<NodeId>)],
 ) -> Result<Vec<PartitionMove>, BrokerError> {

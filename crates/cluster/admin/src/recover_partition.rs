@@ -38,7 +38,7 @@ pub struct Recovery {
 
 impl Admin {
     /// Lets the partitions continue that need no consent, until the future is dropped.
-    pub(crate) async fn continue_from_survivors(&self) {
+    pub async fn continue_from_survivors(&self) {
         let mut images = self.cluster.watch();
         while self.cluster.read_only().is_none() {
             let image = self.cluster.image();

@@ -27,7 +27,7 @@ const ROUNDS_PER_DELAY: u32 = 4;
 
 impl Admin {
     /// Balances the cluster whenever this node leads its metadata, until the future is dropped.
-    pub(crate) async fn balance(&self) {
+    pub async fn balance(&self) {
         // Nodes that answer pings but give no report, such as a process that waits to join.
         let mut mute = BTreeSet::new();
         let (mut last_round, mut is_moving) = (Instant::now(), false);
@@ -94,7 +94,7 @@ impl Admin {
     }
 
     /// Converts the nodes' reports to what the planner needs.
-    pub(super) fn observe(&self, reports: &ClusterReports) -> Observations {
+    pub(crate) fn observe(&self, reports: &ClusterReports) -> Observations {
         let nodes = reports.nodes.iter().map(|(node, report)| {
             let condition = match report.as_ref().ok().filter(|report| report.read_only.is_none()) {
                 Some(report) => {

@@ -69,7 +69,7 @@ impl Admin {
 }
 
 /// Returns the partitions that still need their replica on `node`, each with the reason.
-pub(super) fn partitions_needing(reports: &ClusterReports, node: NodeId) -> Vec<(String, String)> {
+pub(crate) fn partitions_needing(reports: &ClusterReports, node: NodeId) -> Vec<(String, String)> {
     let held = reports
         .partitions()
         .filter(|(topic, id)| topic.partition(id.index).is_some_and(|record| record.is_held_by(node)));
@@ -83,7 +83,7 @@ pub(super) fn partitions_needing(reports: &ClusterReports, node: NodeId) -> Vec<
 
 /// Returns the reason why the partition might still need its replica on `node`, or `None` if it certainly does
 /// not.
-pub(super) fn why_needed(reports: &ClusterReports, id: PartitionId, node: NodeId) -> Option<String> {
+pub(crate) fn why_needed(reports: &ClusterReports, id: PartitionId, node: NodeId) -> Option<String> {
     let Some(leader) = reports.leader(id).filter(|leader| *leader != node) else {
         return Some("nobody leads it without this replica".to_owned());
     };
@@ -107,7 +107,7 @@ pub(super) fn why_needed(reports: &ClusterReports, id: PartitionId, node: NodeId
 }
 
 /// Lists a few of the partitions that need a node's replica.
-pub(super) fn examples(needing: &[(String, String)]) -> String {
+pub(crate) fn examples(needing: &[(String, String)]) -> String {
     let shown: Vec<String> =
         needing.iter().take(REFUSAL_EXAMPLES_MAX).map(|(name, why)| format!("{name}: {why}")).collect();
     format!("{}{}", shown.join("; "), if needing.len() > shown.len() { "; …" } else { "" })

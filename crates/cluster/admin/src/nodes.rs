@@ -149,7 +149,7 @@ impl Admin {
 }
 
 /// Describes why a partition's replica cannot be moved off a draining node, and suggests solutions.
-pub(super) fn cannot_leave(topic: &TopicRecord, found: &Stuck) -> StuckPartition {
+pub(crate) fn cannot_leave(topic: &TopicRecord, found: &Stuck) -> StuckPartition {
     let reason = match found.reason {
         MetadataError::ReplicationFactor { requested, nodes } => format!(
             "it needs {requested} nodes for its replicas, and {nodes} of the others can take one; add a node, set \

@@ -12,21 +12,21 @@ use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex};
 use super::PartitionProblem;
 
 /// The reports from all nodes, and the metadata to compare them with.
-pub(super) struct ClusterReports {
-    pub(super) image: Arc<MetadataImage>,
+pub(crate) struct ClusterReports {
+    pub(crate) image: Arc<MetadataImage>,
     /// Maps each node to its report, or to the reason why the report is missing.
-    pub(super) nodes: BTreeMap<NodeId, Result<NodeReport, BrokerError>>,
+    pub(crate) nodes: BTreeMap<NodeId, Result<NodeReport, BrokerError>>,
     /// Maps each partition that has a leader to this leader and the partition's size in bytes.
-    pub(super) led: BTreeMap<PartitionId, (NodeId, u64)>,
+    pub(crate) led: BTreeMap<PartitionId, (NodeId, u64)>,
     /// Replica states of partitions that are being moved or have out-of-sync replicas, as reported by their
     /// leaders.
-    pub(super) attention: BTreeMap<PartitionId, Vec<ReplicaState>>,
+    pub(crate) attention: BTreeMap<PartitionId, Vec<ReplicaState>>,
 }
 
 impl ClusterReports {
     /// Returns all partitions, sorted by topic name. The users' topics come first, because lists of problems are cut
     /// short.
-    pub(super) fn partitions(&self) -> impl Iterator<Item = (&Arc<TopicRecord>, PartitionId)> {
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = (&Arc<TopicRecord>, PartitionId)> {
         let mut topics: Vec<_> = self.image.topics().collect();
         topics.sort_unstable_by(|a, b| (a.name.is_internal(), &a.name).cmp(&(b.name.is_internal(), &b.name)));
         topics.into_iter().flat_map(|topic| {
@@ -36,19 +36,19 @@ impl ClusterReports {
     }
 
     /// Returns the leader of a partition, or `None` if no node reported leading it.
-    pub(super) fn leader(&self, id: PartitionId) -> Option<NodeId> {
+    pub(crate) fn leader(&self, id: PartitionId) -> Option<NodeId> {
         self.led.get(&id).map(|(node, _)| *node)
     }
 
     /// Returns true if a majority of the partition's replicas are on nodes that responded. These replicas can
     /// elect a leader.
-    pub(super) fn is_leadable(&self, record: &PartitionRecord) -> bool {
+    pub(crate) fn is_leadable(&self, record: &PartitionRecord) -> bool {
         let answering = record.replicas.iter().filter(|node| self.answers(**node)).count();
         answering > record.replicas.len() / 2
     }
 
     /// Returns whether a replica is in sync and intact, and its node can store more.
-    pub(super) fn is_sound(&self, id: PartitionId, node: NodeId) -> bool {
+    pub(crate) fn is_sound(&self, id: PartitionId, node: NodeId) -> bool {
         let Some(Ok(report)) = self.nodes.get(&node) else { return false };
         let mut states = self.attention.get(&id).into_iter().flatten();
         report.takes_records()
@@ -56,19 +56,19 @@ impl ClusterReports {
             && states.all(|state| state.node != node || state.is_in_sync)
     }
 
-    pub(super) fn is_damaged(&self, id: PartitionId, node: NodeId) -> bool {
+    pub(crate) fn is_damaged(&self, id: PartitionId, node: NodeId) -> bool {
         let Some(Ok(report)) = self.nodes.get(&node) else { return false };
         report.quarantined.iter().any(|(damaged, _)| *damaged == id)
     }
 
     /// Returns whether a replica has no log, although its partition has had a leader.
-    pub(super) fn is_empty(&self, id: PartitionId, node: NodeId) -> bool {
+    pub(crate) fn is_empty(&self, id: PartitionId, node: NodeId) -> bool {
         self.nodes
             .get(&node)
             .is_some_and(|report| report.as_ref().is_ok_and(|report| report.empty.contains(&id)))
     }
 
-    pub(super) fn answers(&self, node: NodeId) -> bool {
+    pub(crate) fn answers(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(Result::is_ok)
     }
 
@@ -91,7 +91,7 @@ impl ClusterReports {
     }
 
     /// Returns the partitions without a leader.
-    pub(super) fn unavailable(&self) -> Vec<PartitionProblem> {
+    pub(crate) fn unavailable(&self) -> Vec<PartitionProblem> {
         let failed = self.reasons_by_partition(|report| &report.failed);
         let leaderless = self.partitions().filter(|(_, id)| !self.led.contains_key(id));
         let empty: BTreeSet<(PartitionId, NodeId)> = self
@@ -171,7 +171,7 @@ impl ClusterReports {
     }
 
     /// Returns the partitions that have a leader but too few in-sync replicas.
-    pub(super) fn under_replicated(&self) -> Vec<PartitionProblem> {
+    pub(crate) fn under_replicated(&self) -> Vec<PartitionProblem> {
         let failed = self.reasons_by_partition(|report| &report.failed);
         let problems = self.partitions().filter_map(|(topic, id)| {
             let behind: Vec<&ReplicaState> = self
@@ -203,7 +203,7 @@ impl ClusterReports {
     }
 
     /// Returns the partitions with corrupt replicas.
-    pub(super) fn quarantined(&self) -> Vec<PartitionProblem> {
+    pub(crate) fn quarantined(&self) -> Vec<PartitionProblem> {
         let damaged = self.reasons_by_partition(|report| &report.quarantined);
         let problems = self.partitions().filter_map(|(topic, id)| {
             let damaged = damaged.get(&id)?;
@@ -217,7 +217,7 @@ impl ClusterReports {
 
     /// Collects the reasons that `of` extracts from each report, grouped by partition and paired with the
     /// reporting node.
-    pub(super) fn reasons_by_partition(
+    pub(crate) fn reasons_by_partition(
         &self,
         of: impl Fn(&NodeReport) -> &[(PartitionId, String)],
     ) -> BTreeMap<PartitionId, Vec<(NodeId, &str)>> {
@@ -234,7 +234,7 @@ impl ClusterReports {
 /// Returns true if the partition has fewer in-sync replicas than its replication factor, `replicas`. An in-sync
 /// replica still counts while it is being removed. If all out-of-sync replicas are being removed, the partition
 /// is not under-replicated.
-pub(super) fn is_under_replicated(states: &[ReplicaState], replicas: usize) -> bool {
+pub(crate) fn is_under_replicated(states: &[ReplicaState], replicas: usize) -> bool {
     states.iter().any(|state| !state.is_in_sync && !state.is_leaving)
         && states.iter().filter(|state| state.is_in_sync).count() < replicas
 }
@@ -248,7 +248,7 @@ fn not_started(failed: &[(NodeId, &str)]) -> String {
 }
 
 /// Formats node ids as a comma-separated list.
-pub(super) fn list(nodes: &[NodeId]) -> String {
+pub(crate) fn list(nodes: &[NodeId]) -> String {
     let nodes: Vec<_> = nodes.iter().map(NodeId::to_string).collect();
     nodes.join(", ")
 }

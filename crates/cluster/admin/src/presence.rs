@@ -10,11 +10,11 @@ use tokio::time::Instant;
 
 /// Whether each node answers, and since when.
 #[derive(Default)]
-pub(super) struct Presence(Mutex<BTreeMap<NodeId, (bool, Instant)>>);
+pub(crate) struct Presence(Mutex<BTreeMap<NodeId, (bool, Instant)>>);
 
 impl Presence {
     /// Notes whether each node answers now, and forgets all other nodes.
-    pub(super) fn note(&self, nodes: impl Iterator<Item = (NodeId, bool)>) {
+    pub(crate) fn note(&self, nodes: impl Iterator<Item = (NodeId, bool)>) {
         let mut known = self.0.lock();
         let noted = nodes.map(|(node, answers)| {
             let unchanged = known.get(&node).copied().filter(|(answered, _)| *answered == answers);
@@ -24,7 +24,7 @@ impl Presence {
     }
 
     /// Returns for how long a node has been answering, or silent if `answers` is false.
-    pub(super) fn since(&self, node: NodeId, answers: bool) -> Duration {
+    pub(crate) fn since(&self, node: NodeId, answers: bool) -> Duration {
         let known = self.0.lock().get(&node).copied().filter(|(answered, _)| *answered == answers);
         known.map_or(Duration::ZERO, |(_, since)| since.elapsed())
     }

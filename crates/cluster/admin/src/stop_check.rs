@@ -23,7 +23,7 @@ pub struct StopCheck {
 
 impl ClusterReports {
     /// Checks whether a node may stop. `pending` contains the metadata voters whose votes do not count yet.
-    pub(super) fn check_stop(
+    pub(crate) fn check_stop(
         &self,
         node: NodeId,
         metadata_voters: &BTreeSet<NodeId>,

@@ -20,7 +20,7 @@ pub struct Balancing {
 }
 
 impl Admin {
-    pub(super) fn balancing(&self, reports: &ClusterReports) -> Balancing {
+    pub(crate) fn balancing(&self, reports: &ClusterReports) -> Balancing {
         let image = &reports.image;
         let is_enabled = image.settings().is_balancing();
         let mut moving: BTreeMap<MoveReason, usize> = BTreeMap::new();
@@ -51,7 +51,7 @@ impl Admin {
 }
 
 /// Completes a sentence about partitions that move.
-pub(super) fn because(reason: MoveReason) -> &'static str {
+pub(crate) fn because(reason: MoveReason) -> &'static str {
     match reason {
         MoveReason::Drain => "off a node that is being drained",
         MoveReason::DeadNode => "off a node that has not answered for a long time",
@@ -63,7 +63,7 @@ pub(super) fn because(reason: MoveReason) -> &'static str {
     }
 }
 
-pub(super) fn trouble_of(node: NodeId, trouble: NodeTrouble) -> String {
+pub(crate) fn trouble_of(node: NodeId, trouble: NodeTrouble) -> String {
     match trouble {
         NodeTrouble::Dead => format!("node {node} counts as dead"),
         NodeTrouble::DiskNearlyFull => format!("the disk of node {node} is nearly full"),

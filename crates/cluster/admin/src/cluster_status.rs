@@ -179,7 +179,7 @@ impl Admin {
     }
 
     /// Collects the reports from all nodes.
-    pub(super) async fn collect_reports(&self) -> ClusterReports {
+    pub(crate) async fn collect_reports(&self) -> ClusterReports {
         let image = self.cluster.image();
         let asked = image.nodes().map(|node| async move { (node.id, self.report_of(node).await) });
         let nodes: BTreeMap<_, _> = join_all(asked).await.into_iter().gather();
@@ -228,7 +228,7 @@ impl Admin {
         reports.image.nodes().map(status).collect()
     }
 
-    pub(super) fn node_status(
+    pub(crate) fn node_status(
         &self,
         reports: &ClusterReports,
         node: &NodeRecord,

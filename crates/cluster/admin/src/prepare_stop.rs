@@ -32,10 +32,10 @@ pub struct StopProgress {
 
 /// This node's phase, and when it ends.
 #[derive(Default)]
-pub(super) struct AnnouncedStop(Mutex<Option<(StopPhase, Instant)>>);
+pub(crate) struct AnnouncedStop(Mutex<Option<(StopPhase, Instant)>>);
 
 impl AnnouncedStop {
-    pub(super) fn phase(&self) -> Option<StopPhase> {
+    pub(crate) fn phase(&self) -> Option<StopPhase> {
         self.0.lock().filter(|(_, until)| Instant::now() < *until).map(|(phase, _)| phase)
     }
 
