@@ -16,12 +16,12 @@ use highwater_node_runtime::remote::Remote;
 use highwater_node_runtime::replicas::{Decided, GroupShardParts, LocalReplicas};
 use highwater_node_runtime::transactions::Transactions;
 use highwater_node_runtime::upkeep::{DiskFailure, Upkeep};
+use highwater_restore_points::Backups;
 use highwater_types::{Clock, ErrorCode, Random};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::backups::Backups;
 use crate::groups::ConsumerGroups;
 use crate::partitions::{Partitions, RequestMetrics};
 use crate::queues::Queues;

@@ -22,7 +22,6 @@
 //! - Errors have no offset field, because an offset in a response always means success.
 //! - Readers never poll. Each partition wakes the readers that are waiting for its records.
 
-mod backups;
 mod broker;
 mod groups;
 mod memory;
@@ -30,10 +29,6 @@ mod partitions;
 mod queues;
 mod topics;
 
-pub use backups::{
-    BackupStatus, Backups, BucketReport, PointChoice, PointKind, RequestedPoint, RestoreMode, RestoreTopic,
-    Restored, SavedCluster, Standby, Verified,
-};
 pub use broker::Broker;
 pub use groups::{
     CommitOffsets, ConsumerGroups, FetchedOffset, GroupDescription, GroupRange, GroupSummary, Heartbeat,
@@ -73,6 +68,10 @@ pub use highwater_node_runtime::transactions::{TransactionList, Transactions};
 pub use highwater_partition::{
     ActiveProducer, Condition, Fetched, FirstSequence, Isolation, KeyQuery, KeyRecords, NewRecord, OffsetQuery,
     TrafficCounts,
+};
+pub use highwater_restore_points::{
+    BackupStatus, Backups, BucketReport, PointChoice, PointKind, RequestedPoint, RestoreMode, RestoreTopic,
+    Restored, SavedCluster, Standby, Verified,
 };
 pub use highwater_storage::StoreMetrics;
 pub use highwater_transactions::TransactionFilter;

@@ -34,7 +34,7 @@ const TRANSACTIONS: [(Place, &[Place]); 2] = [
     (Place::Debit, &[Place::SecondOffset, Place::Report]),
 ];
 
-/// A call of `crates/cluster/broker/src/backups/cut.rs`.
+/// A call of `crates/cluster/restore-points/src/cut.rs`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Step {
     Pause(usize),

@@ -33,7 +33,7 @@ impl Default for Standby {
 
 impl Backups {
     /// Returns `None` unless the cluster is a standby.
-    pub(super) fn standby(&self) -> Option<Standby> {
+    pub(crate) fn standby(&self) -> Option<Standby> {
         let image = self.cluster.image();
         let is_empty =
             || image.backup().restored_from.is_none() && image.topics().all(|topic| topic.name.is_internal());
@@ -53,7 +53,7 @@ impl Backups {
         stray.map(|topic| topic.name.to_string())
     }
 
-    pub(super) async fn watch_standby(&self) {
+    pub(crate) async fn watch_standby(&self) {
         let Some(archive) = self.archive().ok().filter(|archive| archive.has_restore_bucket()) else { return };
         loop {
             let began = Instant::now();

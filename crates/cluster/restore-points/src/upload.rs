@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::{Backups, CONCURRENT_TRANSFERS, Work};
 
 impl Backups {
-    pub(super) async fn upload(&self, every: Duration) {
+    pub(crate) async fn upload(&self, every: Duration) {
         let mut stamp_due = Instant::now();
         loop {
             let mut due = self.archivers();
@@ -67,7 +67,7 @@ impl Backups {
         Ok(())
     }
 
-    pub(super) async fn copy_borrowed(&self, every: Duration) {
+    pub(crate) async fn copy_borrowed(&self, every: Duration) {
         loop {
             let mut outcomes = Vec::new();
             let mut due = self.archivers();
@@ -83,7 +83,7 @@ impl Backups {
     }
 
     /// A pass of compaction may take hours, so this is a task of its own.
-    pub(super) async fn rewrite(&self, every: Duration) {
+    pub(crate) async fn rewrite(&self, every: Duration) {
         loop {
             let mut outcomes = Vec::new();
             let mut open = self.archivers();
@@ -128,7 +128,7 @@ impl Backups {
         if outcomes.contains(&Ok(StepOutcome::Advanced)) { StepOutcome::Advanced } else { StepOutcome::Idle }
     }
 
-    pub(super) fn describe_failure(&self, id: PartitionId, error: &PartitionError) -> String {
+    pub(crate) fn describe_failure(&self, id: PartitionId, error: &PartitionError) -> String {
         let topic = self.cluster.topic_name(id.topic).unwrap_or_else(|| id.topic.to_string());
         format!("{topic}-{}: {error}", id.index)
     }

@@ -14,7 +14,7 @@ use super::Backups;
 
 impl Backups {
     /// The answer leaves out the partitions for which this node cannot answer.
-    pub(super) async fn serve_step(&self, call: StepCall) -> Result<StepAnswer, BrokerError> {
+    pub(crate) async fn serve_step(&self, call: StepCall) -> Result<StepAnswer, BrokerError> {
         // With older metadata than the caller's, this node might not know the partitions that it is asked for.
         self.wait_for_metadata(call.metadata_version).await?;
         let wanted = call.partitions.into_iter();
@@ -37,7 +37,7 @@ impl Backups {
     }
 
     /// The leader of the metadata has decided that the point is wanted, whatever this node's settings say by now.
-    pub(super) fn archiver_of(&self, entry: &PartitionEntry) -> Option<Archiver> {
+    pub(crate) fn archiver_of(&self, entry: &PartitionEntry) -> Option<Archiver> {
         let partition = self.replicas.partition(entry.id).ok()?;
         partition.archiver(ArchiverOptions { metadata_version: self.metadata_version(), is_backed_up: true })
     }

@@ -28,13 +28,13 @@ impl Backups {
     }
 
     /// Waits for as long as the node is alive. [`Call`] names the type of each answer.
-    pub(super) async fn call<A: Answer>(&self, node: NodeId, call: Call) -> Result<A, BrokerError> {
+    pub(crate) async fn call<A: Answer>(&self, node: NodeId, call: Call) -> Result<A, BrokerError> {
         let answer =
             if node == self.cluster.node() { self.serve(call).await? } else { self.send(node, call).await? };
         A::decode(answer).map_err(|_| gone(node))
     }
 
-    pub(super) async fn call_metadata_leader<A: Answer>(&self, call: Call) -> Result<A, BrokerError> {
+    pub(crate) async fn call_metadata_leader<A: Answer>(&self, call: Call) -> Result<A, BrokerError> {
         let leader = self.cluster.metadata_group().status().leader;
         self.call(leader.ok_or_else(|| unavailable("nobody leads the cluster's metadata now"))?, call).await
     }

@@ -11,23 +11,23 @@ use highwater_types::{Gather as _, RestorePointId};
 const NEEDED_KEYS_PER_SWEEP: usize = 1000;
 
 /// What the metadata leader remembers between sweeps. It only suggests keys: [`Roots`] decides about each.
-pub(super) struct GarbageSearch<'a> {
+pub(crate) struct GarbageSearch<'a> {
     archive: &'a Archive,
     folder: &'a str,
     /// The points in the folder. Empty until they are listed.
-    pub(super) points: BTreeSet<RestorePointId>,
+    pub(crate) points: BTreeSet<RestorePointId>,
     /// The objects of the point that was the oldest in the last sweep.
     expiring: BTreeSet<String>,
     scan: Option<Listing<'a>>,
 }
 
 impl<'a> GarbageSearch<'a> {
-    pub(super) fn new(archive: &'a Archive, folder: &'a str) -> Self {
+    pub(crate) fn new(archive: &'a Archive, folder: &'a str) -> Self {
         Self { archive, folder, points: BTreeSet::new(), expiring: BTreeSet::new(), scan: None }
     }
 
     /// Returns garbage, and forgets it. If it is not deleted, the next scan finds it again.
-    pub(super) async fn advance(
+    pub(crate) async fn advance(
         &mut self,
         roots: &Roots,
         oldest: &RestorePoint,

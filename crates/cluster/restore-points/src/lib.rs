@@ -2,13 +2,13 @@
 //!
 //! | Task | Runs on | Responsibility |
 //! | --- | --- | --- |
-//! | [`check_bucket`] | each node | whether the bucket works, and is the cluster's |
-//! | [`detect_fork`] | each node | whether a copy of the cluster's disks uses the same folder |
-//! | [`upload`] | each leader of a partition | uploads, local retention, and the compaction of objects |
-//! | [`return_records`] | each node | downloads restored records; [`end_return`] finds out when all nodes have them |
-//! | [`standby`] | each node of an empty cluster | which point a restore would take |
-//! | [`schedule_points`] | the metadata leader | restore points; [`take_point`] calls [`point_steps`] on each node |
-//! | [`sweep`] | the metadata leader | expiry and deletion |
+//! | `check_bucket` | each node | whether the bucket works, and is the cluster's |
+//! | `detect_fork` | each node | whether a copy of the cluster's disks uses the same folder |
+//! | `upload` | each leader of a partition | uploads, local retention, and the compaction of objects |
+//! | `return_records` | each node | downloads restored records; `end_return` finds out when all nodes have them |
+//! | `standby` | each node of an empty cluster | which point a restore would take |
+//! | `schedule_points` | the metadata leader | restore points; `take_point` calls `point_steps` on each node |
+//! | `sweep` | the metadata leader | expiry and deletion |
 //!
 //! No task changes anything in the bucket before the metadata has a claim, which needs the feature level.
 
@@ -109,7 +109,8 @@ enum Work {
 }
 
 impl Backups {
-    pub(crate) fn new(upkeep: &Upkeep, transactions: Arc<Transactions>) -> Self {
+    /// Creates the component, and starts no task.
+    pub fn new(upkeep: &Upkeep, transactions: Arc<Transactions>) -> Self {
         let Upkeep { cluster, leaders, replicas, remote, clock, random, stopping, .. } = upkeep.clone();
         Self {
             cluster,
@@ -130,7 +131,8 @@ impl Backups {
         }
     }
 
-    pub(crate) fn start(self: &Arc<Self>, every: Duration) -> Option<JoinHandle<()>> {
+    /// Starts the tasks, unless the node is read-only. They end when the node stops.
+    pub fn start(self: &Arc<Self>, every: Duration) -> Option<JoinHandle<()>> {
         if self.cluster.read_only().is_some() {
             return None;
         }

@@ -15,7 +15,7 @@ use super::draft::Draft;
 use super::{Backups, RETRY_PAUSE, Work, unavailable};
 
 /// The wait outlasts an election. After that, a partition keeps its entry of the previous point.
-pub(super) const ANSWER_WAIT: Duration = Duration::from_secs(10);
+pub(crate) const ANSWER_WAIT: Duration = Duration::from_secs(10);
 /// A cut outlasts throttling. During an outage it is given up, because it keeps deleted records on the disks.
 const FAILURE_WAIT: Duration = Duration::from_secs(60);
 /// The pause after a failed upload can be short, because the bucket's client has already backed off.
@@ -23,7 +23,7 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 /// Keeps a request with the partitions' tails below the 4 MiB of a gRPC message.
 const PARTITIONS_PER_CALL: usize = 256;
 
-pub(super) type Entries = BTreeMap<PartitionId, PartitionEntry>;
+pub(crate) type Entries = BTreeMap<PartitionId, PartitionEntry>;
 
 /// How far the partitions have come with their uploads for one cut.
 struct Progress {
@@ -39,7 +39,7 @@ struct Progress {
 
 impl Backups {
     /// Lets the partitions take a step that does not use the bucket. Returns the entries of those that have answered.
-    pub(super) async fn gather(&self, step: Step, mut open: Entries) -> Result<Entries, BrokerError> {
+    pub(crate) async fn gather(&self, step: Step, mut open: Entries) -> Result<Entries, BrokerError> {
         let mut done = Entries::new();
         let mut advanced_at = Instant::now();
         loop {
@@ -59,7 +59,7 @@ impl Backups {
 
     /// Goes on for as long as uploads succeed. Returns `None` if the point must be cut again. The other partitions finish
     /// their uploads first, so each further cut has less to upload.
-    pub(super) async fn gather_uploads(
+    pub(crate) async fn gather_uploads(
         &self,
         open: Entries,
         draft: &mut Draft,
@@ -127,7 +127,7 @@ impl Backups {
     }
 
     /// Lets one partition take a step, whichever node leads the metadata. Returns whether it has.
-    pub(super) async fn ask_partition(&self, step: Step, id: PartitionId) -> bool {
+    pub(crate) async fn ask_partition(&self, step: Step, id: PartitionId) -> bool {
         let answers = self.ask_leaders(step, &[(id, PartitionEntry::new(id))].into()).await;
         answers.iter().any(|(_, answer)| !answer.done.is_empty())
     }
@@ -177,17 +177,17 @@ fn is_gathered(open: &Entries, answered_at: Instant) -> bool {
     open.is_empty() || answered_at.elapsed() >= ANSWER_WAIT
 }
 
-pub(super) fn by_id(entries: Vec<PartitionEntry>) -> impl Iterator<Item = (PartitionId, PartitionEntry)> {
+pub(crate) fn by_id(entries: Vec<PartitionEntry>) -> impl Iterator<Item = (PartitionId, PartitionEntry)> {
     entries.into_iter().map(|entry| (entry.id, entry))
 }
 
 /// Returns an empty entry for each partition with records.
-pub(super) fn partitions_of(image: &MetadataImage) -> Entries {
+pub(crate) fn partitions_of(image: &MetadataImage) -> Entries {
     entries_of(image, |topic| topic != GROUPS_TOPIC)
 }
 
 /// Returns an empty entry for each shard of groups.
-pub(super) fn shards_of(image: &MetadataImage) -> Entries {
+pub(crate) fn shards_of(image: &MetadataImage) -> Entries {
     entries_of(image, |topic| topic == GROUPS_TOPIC)
 }
 

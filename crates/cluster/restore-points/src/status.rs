@@ -87,7 +87,7 @@ impl Backups {
         Some((node, answer.ok()?))
     }
 
-    pub(super) fn report(&self) -> BucketReport {
+    pub(crate) fn report(&self) -> BucketReport {
         let mut report = BucketReport::default();
         let is_point_due = self.cluster.settings().is_backup_enabled() && self.time_to_next_point().is_zero();
         for archiver in self.archivers() {

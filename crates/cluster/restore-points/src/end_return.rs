@@ -15,7 +15,7 @@ use super::{Backups, RETRY_PAUSE};
 const CATCH_UP_WAIT: Duration = Duration::from_secs(2);
 
 impl Backups {
-    pub(super) async fn end_returns(&self, every: Duration) {
+    pub(crate) async fn end_returns(&self, every: Duration) {
         loop {
             sleep(every).await;
             if !self.returning().is_empty() {
@@ -25,7 +25,7 @@ impl Backups {
     }
 
     /// Returns those partitions of which this node has all records, or no replica.
-    pub(super) async fn confirm_return(&self, call: ReturnCall) -> Vec<ReturnedPartition> {
+    pub(crate) async fn confirm_return(&self, call: ReturnCall) -> Vec<ReturnedPartition> {
         let ReturnCall { mut partitions, metadata_version, wants_checkpoint } = call;
         let deadline = Instant::now() + CATCH_UP_WAIT;
         let is_confirmed = |asked: &ReturnedPartition| {

@@ -32,7 +32,7 @@ struct Contents {
 
 impl Backups {
     /// `wanted` is `None` for a point that only the interval asks for. `draft` outlives an attempt that fails.
-    pub(super) async fn take_point(
+    pub(crate) async fn take_point(
         &self,
         wanted: Option<WantedPoint>,
         draft: &mut Option<Draft>,
@@ -197,7 +197,7 @@ fn is_temporary(image: &MetadataImage, topic: TopicId) -> bool {
     queue.is_some_and(|queue| !queue.is_durable || queue.is_auto_delete || queue.exclusive_to.is_some())
 }
 
-pub(super) fn is_of_queue(image: &MetadataImage, topic: TopicId) -> bool {
+pub(crate) fn is_of_queue(image: &MetadataImage, topic: TopicId) -> bool {
     image.hosts().queue_of_topic(topic).is_some_and(|queue| queue.owns_topic)
 }
 

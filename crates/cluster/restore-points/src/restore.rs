@@ -179,7 +179,7 @@ impl Backups {
         })
     }
 
-    pub(super) async fn commit_cluster_restore(
+    pub(crate) async fn commit_cluster_restore(
         &self,
         id: RestorePointId,
     ) -> Result<MetadataVersion, BrokerError> {

@@ -23,21 +23,21 @@ const FORK_TEXT: &str = "two histories share this cluster's folder in the bucket
 
 /// Who writes to the cluster's folder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Folder {
+pub(crate) enum Folder {
     Own,
     Forked,
 }
 
 /// What a listing of the stamps has found.
-pub(super) struct Stamps {
-    pub(super) sorted: Vec<Stamp>,
+pub(crate) struct Stamps {
+    pub(crate) sorted: Vec<Stamp>,
     /// [`Folder::Forked`] if some history has reported a fork.
-    pub(super) folder: Folder,
+    pub(crate) folder: Folder,
 }
 
 impl Backups {
     /// Leaves proof that this history has gone on, which every earlier copy of the disks will find.
-    pub(super) async fn stamp(&self) -> Result<(), BrokerError> {
+    pub(crate) async fn stamp(&self) -> Result<(), BrokerError> {
         let last = self.recorded_stamp();
         if self.has_format_2() && self.check_folder().await? == Folder::Own {
             // Another history may put the same number meanwhile, so the folder is checked again afterwards.
@@ -48,7 +48,7 @@ impl Backups {
     }
 
     /// Records the next stamp, and puts it into the bucket. If another node is faster, puts that node's stamp.
-    pub(super) async fn record_stamp_after(&self, last: Option<Stamp>) -> Result<(), BrokerError> {
+    pub(crate) async fn record_stamp_after(&self, last: Option<Stamp>) -> Result<(), BrokerError> {
         let number = last.map_or(1, |last| last.number.saturating_add(1));
         self.propose(BackupChange::Stamp(Stamp { number, nonce: self.random.next_u64() })).await?;
         if let Some(recorded) = self.recorded_stamp() {
@@ -58,7 +58,7 @@ impl Backups {
     }
 
     /// Looks for the stamps of another history, reports a fork, and updates the status.
-    pub(super) async fn check_folder(&self) -> Result<Folder, BrokerError> {
+    pub(crate) async fn check_folder(&self) -> Result<Folder, BrokerError> {
         let archive = self.archive()?;
         let own = self.recorded_stamp();
         let mut listed = list_stamps(archive).await?;
@@ -87,7 +87,7 @@ impl Backups {
     }
 
     /// Tells all histories, and whoever restores from the folder.
-    pub(super) async fn report_fork(&self) -> Result<(), BrokerError> {
+    pub(crate) async fn report_fork(&self) -> Result<(), BrokerError> {
         let archive = self.archive()?;
         self.note(Work::Fork, Some(FORK_TEXT.to_owned()));
         archive
@@ -96,19 +96,19 @@ impl Backups {
         self.ask_all_to_check().await
     }
 
-    pub(super) fn knows_of_fork(&self) -> bool {
+    pub(crate) fn knows_of_fork(&self) -> bool {
         self.problems.lock().contains_key(&Work::Fork)
     }
 
     /// Reaches a history whose next restore point is far off. Polling one object is much cheaper than listing.
-    pub(super) async fn ask_all_to_check(&self) -> Result<(), BrokerError> {
+    pub(crate) async fn ask_all_to_check(&self) -> Result<(), BrokerError> {
         let archive = self.archive()?;
         let signal = format!("{:016x}\n", self.random.next_u64());
         Ok(archive.put(&key_of_signal(archive.cluster()), vec![signal.into()]).await?)
     }
 
     /// Leaves it to [`Backups::watch_bucket`] to report a bucket that fails.
-    pub(super) async fn watch_for_fork(&self, every: Duration) {
+    pub(crate) async fn watch_for_fork(&self, every: Duration) {
         let Ok(archive) = self.archive() else { return };
         let key = key_of_signal(archive.cluster());
         let mut answered = None;
@@ -125,7 +125,7 @@ impl Backups {
         }
     }
 
-    pub(super) fn recorded_stamp(&self) -> Option<Stamp> {
+    pub(crate) fn recorded_stamp(&self) -> Option<Stamp> {
         self.cluster.image().backup().stamp
     }
 
@@ -139,7 +139,7 @@ fn key_of_signal(cluster: ClusterId) -> String {
     format!("{}/signal", Stamp::folder(cluster))
 }
 
-pub(super) async fn list_stamps(archive: &Archive) -> Result<Stamps, ArchiveError> {
+pub(crate) async fn list_stamps(archive: &Archive) -> Result<Stamps, ArchiveError> {
     let keys = archive.list(&Stamp::folder(archive.cluster()), Some).await?;
     let mut sorted: Vec<_> = keys.iter().filter_map(|key| Stamp::parse(key)).collect();
     sorted.sort_unstable();
@@ -149,7 +149,7 @@ pub(super) async fn list_stamps(archive: &Archive) -> Result<Stamps, ArchiveErro
     Ok(Stamps { sorted, folder })
 }
 
-pub(super) async fn delete_stamps(archive: &Archive, stamps: &[Stamp]) -> Result<(), ArchiveError> {
+pub(crate) async fn delete_stamps(archive: &Archive, stamps: &[Stamp]) -> Result<(), ArchiveError> {
     let keys: Vec<_> = stamps.iter().map(|stamp| stamp.key(archive.cluster())).collect();
     archive.delete(&keys).await
 }

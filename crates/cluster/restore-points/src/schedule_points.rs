@@ -25,16 +25,16 @@ pub struct RequestedPoint {
 
 /// A point that an operator waits for. Of two, the greater one serves both.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct WantedPoint {
-    pub(super) kind: PointKind,
+pub(crate) struct WantedPoint {
+    pub(crate) kind: PointKind,
     /// The earliest time that the point may have, by the metadata leader's clock.
-    pub(super) since: TimestampMs,
+    pub(crate) since: TimestampMs,
 }
 
 impl WantedPoint {
     /// Returns the claim that a full point has yet to make. It comes from the request, so that a later leader of the
     /// metadata sees that the partitions have dropped their objects, and keeps the new ones.
-    pub(super) fn new_claim(self, current: Option<ClaimId>) -> Option<ClaimId> {
+    pub(crate) fn new_claim(self, current: Option<ClaimId>) -> Option<ClaimId> {
         let claim = ClaimId(self.since.0.unsigned_abs());
         (self.kind == PointKind::Full && current != Some(claim)).then_some(claim)
     }
@@ -79,7 +79,7 @@ impl Backups {
     }
 
     /// Returns the earliest time that the point will have.
-    pub(super) fn want_point(&self, request: PointRequest) -> TimestampMs {
+    pub(crate) fn want_point(&self, request: PointRequest) -> TimestampMs {
         let since = request.since.unwrap_or_else(|| self.time_after_newest_point());
         let wanted = WantedPoint { kind: request.kind, since };
         let mut known = self.wanted.lock();
@@ -98,7 +98,7 @@ impl Backups {
         TimestampMs(newest.max(self.clock.now()).0 + 1)
     }
 
-    pub(super) fn time_to_next_point(&self) -> Duration {
+    pub(crate) fn time_to_next_point(&self) -> Duration {
         let image = self.cluster.image();
         // An inventory cannot be restored, so a point is due at once when backup is turned on.
         let newest =
@@ -110,12 +110,12 @@ impl Backups {
     }
 
     /// Returns whether an operator has asked for a full point, for which the partitions have yet to drop their objects.
-    pub(super) fn must_start_over(&self) -> bool {
+    pub(crate) fn must_start_over(&self) -> bool {
         let wanted = self.wanted.lock().filter(|wanted| !wanted.exists(&self.cluster.image()));
         wanted.is_some_and(|wanted| wanted.new_claim(self.cluster.image().backup().claim).is_some())
     }
 
-    pub(super) async fn take_points(&self, every: Duration) {
+    pub(crate) async fn take_points(&self, every: Duration) {
         let mut draft: Option<Draft> = None;
         loop {
             let image = self.cluster.image();

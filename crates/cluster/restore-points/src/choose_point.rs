@@ -24,7 +24,7 @@ pub struct PointChoice {
 
 /// Whose points may be chosen.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Source {
+pub(crate) enum Source {
     /// This cluster is preferred, unless the choice names another.
     AnyCluster,
     /// A cluster cannot be filled from its own points.
@@ -32,7 +32,7 @@ pub(super) enum Source {
 }
 
 impl PointChoice {
-    pub(super) fn is_early_enough(&self, point: RestorePointId) -> bool {
+    pub(crate) fn is_early_enough(&self, point: RestorePointId) -> bool {
         self.until.is_none_or(|until| point.at <= until)
     }
 
@@ -46,7 +46,7 @@ impl Backups {
     ///
     /// # Errors
     /// Returns an error if the node has no bucket, or if it fails.
-    pub(super) fn list_points(
+    pub(crate) fn list_points(
         &self,
         cluster: Option<ClusterId>,
     ) -> BoxFuture<'_, Result<Vec<RestorePointId>, BrokerError>> {
@@ -71,7 +71,7 @@ impl Backups {
     }
 
     /// Refuses a choice that leaves the cluster or its history open.
-    pub(super) async fn choose_point(
+    pub(crate) async fn choose_point(
         &self,
         choice: PointChoice,
         source: Source,
@@ -129,7 +129,7 @@ impl Backups {
     }
 
     /// Gives an operator an error that is not worth a retry.
-    pub(super) fn require_bucket(&self) -> Result<(), BrokerError> {
+    pub(crate) fn require_bucket(&self) -> Result<(), BrokerError> {
         self.archive().map_err(|error| BrokerError::invalid_request(error.to_string()))?;
         if !self.cluster.image().has_level(FeatureLevel::BUCKET) {
             let message = "backups need this version on all nodes: finish the upgrade first";

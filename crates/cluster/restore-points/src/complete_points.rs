@@ -21,12 +21,12 @@ const CHECK_WAIT: Duration = Duration::from_secs(5);
 const RESULT_LIFETIME: Duration = Duration::from_secs(10 * 60);
 
 /// The checks that run or have passed, by their point and their topic, with the time at which they ended.
-pub(super) type Checks = Mutex<BTreeMap<(RestorePointId, Option<TopicId>), Check>>;
+pub(crate) type Checks = Mutex<BTreeMap<(RestorePointId, Option<TopicId>), Check>>;
 type Check = Shared<BoxFuture<'static, Result<Instant, BrokerError>>>;
 
 impl Backups {
     /// Checks one topic of a point, or all.
-    pub(super) async fn require_complete(
+    pub(crate) async fn require_complete(
         &self,
         id: RestorePointId,
         topic: Option<TopicId>,

@@ -19,7 +19,7 @@ use super::resolve_fork::predecessor;
 use super::{Backups, Work, metadata_of};
 
 impl Backups {
-    pub(super) async fn sweep(&self, every: Duration) {
+    pub(crate) async fn sweep(&self, every: Duration) {
         let Ok(archive) = self.archive() else { return };
         let folder = archive.cluster().to_string();
         let mut search = GarbageSearch::new(archive, &folder);

@@ -42,7 +42,7 @@ impl Backups {
     }
 
     /// Returns the points of all clusters with this name or id.
-    pub(super) async fn points_of(&self, wanted: &str) -> Result<Vec<RestorePointId>, BrokerError> {
+    pub(crate) async fn points_of(&self, wanted: &str) -> Result<Vec<RestorePointId>, BrokerError> {
         if let Ok(id) = wanted.parse::<ClusterId>() {
             return self.list_points(Some(id)).await;
         }
@@ -55,7 +55,7 @@ impl Backups {
         self.cluster.settings().cluster_name(self.cluster_id())
     }
 
-    pub(super) async fn name_of(&self, cluster: ClusterId) -> Result<String, BrokerError> {
+    pub(crate) async fn name_of(&self, cluster: ClusterId) -> Result<String, BrokerError> {
         if cluster == self.cluster_id() {
             return Ok(self.own_name());
         }
@@ -74,7 +74,7 @@ impl Backups {
     }
 
     /// The points must be sorted.
-    pub(super) async fn by_cluster(&self, points: &[RestorePointId]) -> Result<Vec<SavedCluster>, BrokerError> {
+    pub(crate) async fn by_cluster(&self, points: &[RestorePointId]) -> Result<Vec<SavedCluster>, BrokerError> {
         let groups: Vec<_> =
             points.chunk_by(|one, next| one.cluster == next.cluster).map(<[_]>::to_vec).collect();
         let mut clusters = Vec::new();
@@ -93,7 +93,7 @@ impl SavedCluster {
 }
 
 /// Offers each cluster under a name that chooses no other one.
-pub(super) fn offer(clusters: &[SavedCluster]) -> String {
+pub(crate) fn offer(clusters: &[SavedCluster]) -> String {
     let is_unique = |name: &String| clusters.iter().filter(|cluster| cluster.answers_to(name)).count() == 1;
     let offers = clusters.iter().filter_map(|SavedCluster { id, name, points }| {
         let unique =

@@ -27,7 +27,7 @@ struct Uploads {
 }
 
 impl Backups {
-    pub(super) async fn upload_tails(&self, point: PointNumber, cut: Vec<PartitionEntry>) -> StepAnswer {
+    pub(crate) async fn upload_tails(&self, point: PointNumber, cut: Vec<PartitionEntry>) -> StepAnswer {
         // All holds are renewed first, because this call may end before a partition gets its turn.
         for entry in &cut {
             if let Some(archiver) = self.archiver_of(entry) {

@@ -107,7 +107,7 @@ async fn delete_others_in_past(
 }
 
 /// Refuses a choice that leaves the history open. `points` are the sorted ones of the cluster that took `chosen`.
-pub(super) async fn require_one_history(
+pub(crate) async fn require_one_history(
     archive: &Arc<Archive>,
     points: &[RestorePointId],
     choice: &PointChoice,
@@ -196,7 +196,7 @@ async fn predecessors(
     Ok(all)
 }
 
-pub(super) async fn predecessor(
+pub(crate) async fn predecessor(
     archive: &Arc<Archive>,
     point: RestorePointId,
 ) -> Result<Option<RestorePointId>, ArchiveError> {

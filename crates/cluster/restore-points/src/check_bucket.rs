@@ -17,7 +17,7 @@ const CLAIM_TEXT: &[u8] = b"The nodes of a Highwater cluster recognize their buc
 
 impl Backups {
     /// Only reports problems, because a bucket that fails must not keep the node from serving.
-    pub(super) async fn watch_bucket(&self, every: Duration) {
+    pub(crate) async fn watch_bucket(&self, every: Duration) {
         let Ok(archive) = self.archive() else { return };
         while let Err(error) = self.try_each_right().await {
             self.note(Work::Access, Some(error.to_string()));
@@ -33,7 +33,7 @@ impl Backups {
         }
     }
 
-    pub(super) async fn check_claim(&self) -> Result<(), BrokerError> {
+    pub(crate) async fn check_claim(&self) -> Result<(), BrokerError> {
         let Some(claim) = self.cluster.image().backup().claim else {
             return Err(unavailable("the cluster has not used its bucket yet"));
         };
@@ -48,7 +48,7 @@ impl Backups {
     }
 
     /// Makes this node's bucket that of the cluster.
-    pub(super) async fn claim(&self, claim: ClaimId, replaces: Option<ClaimId>) -> Result<(), BrokerError> {
+    pub(crate) async fn claim(&self, claim: ClaimId, replaces: Option<ClaimId>) -> Result<(), BrokerError> {
         self.archive()?.put(&self.key_of_claim(claim), vec![Bytes::from_static(CLAIM_TEXT)]).await?;
         self.propose(BackupChange::Claim { claim, replaces }).await
     }
@@ -70,7 +70,7 @@ impl Backups {
 }
 
 /// Returns whether a setting or a restored topic needs the bucket.
-pub(super) fn is_needed(image: &MetadataImage) -> bool {
+pub(crate) fn is_needed(image: &MetadataImage) -> bool {
     let mut settings = image.settings().iter().flat_map(|(_, values)| values);
     let is_configured = settings.any(|(name, value)| needs_bucket(name, value))
         || image.topics().any(|topic| topic.config.is_remote_storage_enabled);

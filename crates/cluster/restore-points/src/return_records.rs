@@ -16,7 +16,7 @@ const CONCURRENT_DOWNLOADS: usize = 2;
 const UNSAVED_TIME_MAX: Duration = Duration::from_secs(10);
 
 impl Backups {
-    pub(super) async fn return_records(&self, every: Duration) {
+    pub(crate) async fn return_records(&self, every: Duration) {
         let mut unsaved_since: Option<Instant> = None;
         loop {
             if self.return_round().await {
@@ -31,7 +31,7 @@ impl Backups {
     }
 
     /// Returns this node's replicas of the partitions whose return has not ended. Older nodes would drop the records again.
-    pub(super) fn returning(&self) -> Vec<Partition> {
+    pub(crate) fn returning(&self) -> Vec<Partition> {
         if !self.has_format_2() {
             return Vec::new();
         }

@@ -19,9 +19,9 @@ const PAUSE_FACTOR: u32 = 10;
 /// Some stores take only one write per second for a key.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
-pub(super) struct Draft {
+pub(crate) struct Draft {
     /// The draft's objects are garbage once another point has this number, so no later point may use them (B4).
-    pub(super) number: PointNumber,
+    pub(crate) number: PointNumber,
     /// Only the manifest's bounds and the tail of each entry count.
     tails: Entries,
     is_saved: bool,
@@ -29,7 +29,7 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    pub(super) fn note(&mut self, answer: &StepAnswer) {
+    pub(crate) fn note(&mut self, answer: &StepAnswer) {
         let entries = [&answer.done, &answer.unfinished, &answer.overtaken, &answer.interrupted];
         for entry in entries.into_iter().flatten().filter(|entry| !entry.tail.is_empty()) {
             let mut kept = PartitionEntry::new(entry.id);
@@ -44,7 +44,7 @@ impl Draft {
 
 impl Backups {
     /// Returns an empty draft if the one in the bucket is missing, damaged, or for another point.
-    pub(super) async fn load_draft(&self, number: PointNumber) -> Result<Draft, BrokerError> {
+    pub(crate) async fn load_draft(&self, number: PointNumber) -> Result<Draft, BrokerError> {
         let saved = match self.archive()?.get(&self.key_of_draft(), None).await {
             Err(ArchiveError::Missing { .. }) => None,
             bytes => SavedDraft::decode_object(bytes?).ok(),
@@ -59,7 +59,7 @@ impl Backups {
         Ok(Draft { number, tails, is_saved: true, next_save: None })
     }
 
-    pub(super) async fn save_draft(&self, draft: &mut Draft) {
+    pub(crate) async fn save_draft(&self, draft: &mut Draft) {
         let Ok(archive) = self.archive() else { return };
         let began = Instant::now();
         let is_too_early = draft.next_save.is_some_and(|next_save| began < next_save);
@@ -76,7 +76,7 @@ impl Backups {
 
     /// Gives each entry the objects that need not be uploaded again. Those in an old pack must, or one idle partition would
     /// keep the erased records of all others in the bucket.
-    pub(super) fn add_tails(&self, entries: &mut Entries, draft: &Draft, previous: Option<&RestorePoint>) {
+    pub(crate) fn add_tails(&self, entries: &mut Entries, draft: &Draft, previous: Option<&RestorePoint>) {
         let settings = self.cluster.settings();
         let reuse =
             settings.duration_of_cluster(BACKUP_RETENTION).min(Duration::from_millis(PACK_REUSE_MS_MAX));

@@ -28,19 +28,19 @@ const PAUSES: [Duration; 3] = [Duration::from_millis(500), Duration::from_secs(2
 /// A marker needs one sync, so an earlier look would find nothing new.
 const MARKERS_POLL_MIN: Duration = Duration::from_millis(2);
 
-pub(super) struct Cut {
-    pub(super) image: Arc<MetadataImage>,
-    pub(super) shards: Entries,
+pub(crate) struct Cut {
+    pub(crate) image: Arc<MetadataImage>,
+    pub(crate) shards: Entries,
     /// The entries have no objects yet.
-    pub(super) partitions: Entries,
+    pub(crate) partitions: Entries,
     /// Whether the transactions that had ended have got their markers.
-    pub(super) has_markers: bool,
+    pub(crate) has_markers: bool,
     /// Whether no transaction was committed meanwhile.
-    pub(super) was_paused: bool,
+    pub(crate) was_paused: bool,
 }
 
 impl Backups {
-    pub(super) async fn cut(&self) -> Result<Cut, BrokerError> {
+    pub(crate) async fn cut(&self) -> Result<Cut, BrokerError> {
         let before = self.cluster.image();
         let held = self.gather(Step::Hold, partitions_of(&before)).await?;
         // If a participant is down, a pause would only delay the commits of others.
@@ -128,6 +128,6 @@ impl Backups {
 }
 
 /// Returns the topic of the schema registry. It keeps its id in a restore.
-pub(super) fn registry_of(image: &MetadataImage) -> Option<TopicId> {
+pub(crate) fn registry_of(image: &MetadataImage) -> Option<TopicId> {
     image.topic_by_name(SCHEMAS_TOPIC).map(|topic| topic.id)
 }
