@@ -254,7 +254,7 @@ pub use table::Table;
 pub use transaction::{Transaction, TransactionConfig, TransactionalProducer};
 
 /// Strategy for assigning partitions to the members of a group.
-pub use highwater_consumer_groups::Assignor;
+pub use highwater_group_member::Assignor;
 /// Protobuf messages of the API, accepted and returned by [`Admin`].
 pub use highwater_proto::v1;
 /// Consumed records, their headers, and compression codecs.

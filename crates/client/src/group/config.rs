@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_consumer_groups::Assignor;
+use highwater_group_member::Assignor;
 
 use crate::config::{bound, require_positive};
 use crate::consumer::{OutOfRange, StartPosition};

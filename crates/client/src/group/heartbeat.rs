@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use highwater_consumer_groups::membership::{Ask, Change, MemberRequest, Sent, Verdict};
-use highwater_consumer_groups::{Epoch, MemberAnswer, Membership, PartitionSet, Revision, Uptime};
+use highwater_group_member::membership::{Ask, Change, MemberRequest, Sent, Verdict};
+use highwater_group_member::{Epoch, MemberAnswer, Membership, PartitionSet, Revision, Uptime};
 use highwater_proto::v1;
 use highwater_types::{Backoff, ErrorCode, Gather as _, PartitionId, PartitionIndex, Random, TopicId};
 use tokio::sync::mpsc;

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use highwater_consumer_groups::membership::Change;
+use highwater_group_member::membership::Change;
 use highwater_proto::v1;
 use highwater_types::{PartitionId, TopicId};
 use parking_lot::{Mutex, MutexGuard};

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 
-use highwater_consumer_groups::membership::Change;
+use highwater_group_member::membership::Change;
 use highwater_types::PartitionId;
 
 /// The next event to report.

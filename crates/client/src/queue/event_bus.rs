@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_consumer_groups::MemberId;
+use highwater_group_member::new_member_id_for;
 use highwater_proto::v1::{
     CreateQueueRequest, DeleteQueueRequest, PublishMessagesRequest, SubscribeQueueRequest,
 };
@@ -82,8 +82,8 @@ impl EventBus {
     /// # Errors
     /// Returns an error if the cluster rejects the handler or is unreachable.
     pub async fn on(&self, events: &str, handler: impl MessageHandler) -> Result<QueueWorker, ClientError> {
-        let id = MemberId::draw_for(&program(), &*self.cluster.config.random);
-        self.start(id.as_str(), Some(KEPT_FOR), events, handler).await
+        let id = new_member_id_for(&program(), &*self.cluster.config.random);
+        self.start(&id, Some(KEPT_FOR), events, handler).await
     }
 
     /// Like [`EventBus::on`], but all programs that use the same `name` share the events: each event goes to one of them.

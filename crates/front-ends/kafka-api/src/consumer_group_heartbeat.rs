@@ -261,7 +261,7 @@ fn subscribed_topics(request: &ConsumerGroupHeartbeatRequest) -> Result<Option<S
 
 fn assignor(name: Option<&str>) -> Result<Option<Assignor>, Rejection> {
     let parsed = name.filter(|name| !name.is_empty()).map(str::parse).transpose();
-    parsed.map_err(|error: highwater_consumer_groups::GroupsError| {
+    parsed.map_err(|error: highwater_consumer_groups::UnsupportedAssignor| {
         Rejection::new(Kafka::UnsupportedAssignor, error.to_string())
     })
 }

@@ -11,13 +11,13 @@ mod wire;
 pub use record::{decode_records, encode_records};
 pub(crate) use snapshot::{decode_snapshot, encode_snapshot};
 
+use highwater_group_member::PartitionSet;
 use highwater_types::{PartitionId, PartitionIndex, TopicId, TopicName};
 use prost::Message;
 use uuid::Uuid;
 
 use crate::error::GroupsError;
 use crate::ids::{GroupName, MemberId};
-use crate::partition_set::PartitionSet;
 
 /// Latest format version for records and snapshots. This build reads all versions from 1 up to this one. The
 /// version is incremented for each new record type.

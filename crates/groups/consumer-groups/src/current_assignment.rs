@@ -13,10 +13,10 @@
 
 use std::collections::BTreeMap;
 
+use highwater_group_member::PartitionSet;
 use highwater_types::PartitionId;
 
 use crate::ids::{Epoch, Revision};
-use crate::partition_set::PartitionSet;
 
 /// Progress of a member toward its target assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -1,6 +1,7 @@
 //! Errors returned by this crate: reasons for rejecting a request, and decoding failures. A rejected request
 //! changes nothing.
 
+use highwater_group_member::UnsupportedAssignor;
 use highwater_types::limits::GROUP_MEMBERS_MAX;
 use highwater_types::{ErrorCode, LeaderEpoch, PartitionId, TopicId};
 
@@ -29,11 +30,8 @@ pub enum GroupsError {
         max: usize,
     },
     /// The requested assignor does not exist (`UNSUPPORTED_ASSIGNOR`).
-    #[error("unknown assignor '{name}'; use uniform or range, or omit it")]
-    UnsupportedAssignor {
-        /// Requested name.
-        name: String,
-    },
+    #[error(transparent)]
+    UnsupportedAssignor(#[from] UnsupportedAssignor),
     /// The rebalance timeout is 0 or too long.
     #[error("the rebalance timeout must be between 1 and {max} ms, not {requested} ms")]
     RebalanceTimeout {
@@ -474,10 +472,10 @@ impl GroupsError {
             | Self::ResetTooLarge { .. }
             | Self::QueueNeedsGroup { .. }
             | Self::OffsetMetadataTooLong { .. } => ErrorCode::InvalidRequest,
-            Self::UnsupportedAssignor { .. }
-            | Self::UnknownVersion { .. }
-            | Self::ShareUnsupported { .. }
-            | Self::ClassicUnsupported { .. } => ErrorCode::Unsupported,
+            Self::UnsupportedAssignor(error) => error.code(),
+            Self::UnknownVersion { .. } | Self::ShareUnsupported { .. } | Self::ClassicUnsupported { .. } => {
+                ErrorCode::Unsupported
+            }
             Self::TooManyGroups { .. }
             | Self::TooManyCopies { .. }
             | Self::TooManyLeases { .. }

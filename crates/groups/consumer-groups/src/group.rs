@@ -13,12 +13,12 @@ mod apply;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use highwater_group_member::PartitionSet;
 use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, TopicName};
 
 use crate::classic::{CONSUMER_PROTOCOL_TYPE, Generation, assigned_partitions};
 use crate::current_assignment::{CurrentAssignment, MemberState};
 use crate::ids::{Epoch, InstanceId, MemberId};
-use crate::partition_set::PartitionSet;
 use crate::record::{CommittedOffset, GroupHead, GroupKind, MemberDescription};
 use crate::topics::{TopicCatalog, TopicPartitions};
 

@@ -5,6 +5,8 @@ use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
+pub use highwater_group_member::{Epoch, Revision};
+use highwater_group_member::{new_member_id, new_member_id_for};
 use highwater_types::Random;
 use highwater_types::limits::{GROUP_NAME_BYTES_MAX, MEMBER_ID_BYTES_MAX};
 
@@ -73,17 +75,13 @@ name!(
 impl MemberId {
     /// Generates a unique id: a version 4 UUID from the given randomness source.
     pub fn draw(random: &dyn Random) -> Self {
-        let mut bytes = [0; 16];
-        random.fill(&mut bytes);
-        Self(uuid::Builder::from_random_bytes(bytes).into_uuid().to_string().into())
+        Self(new_member_id(random).into())
     }
 
     /// Generates a unique id that starts with the name of the client, as Kafka's coordinators do for members
     /// that use the classic protocol. Truncates long names.
     pub fn draw_for(client: &str, random: &dyn Random) -> Self {
-        let unique = Self::draw(random);
-        let room = MEMBER_ID_BYTES_MAX - unique.0.len() - 1;
-        Self(format!("{}-{unique}", &client[..client.floor_char_boundary(room)]).into())
+        Self(new_member_id_for(client, random).into())
     }
 
     /// Returns the name of the client in an id that [`MemberId::draw_for`] generated.
@@ -94,43 +92,3 @@ impl MemberId {
         self.0.get(..end).unwrap_or_default()
     }
 }
-
-macro_rules! counter {
-    ($(#[$doc:meta])* $name:ident) => {
-        $(#[$doc])*
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
-        pub struct $name(pub u32);
-
-        impl $name {
-            /// Returns the next value.
-            #[must_use]
-            pub fn next(self) -> Self {
-                Self(self.0.saturating_add(1))
-            }
-        }
-
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.fmt(f)
-            }
-        }
-    };
-}
-
-counter!(
-    /// Version of a group's state, incremented when a new assignment is needed (KIP-848).
-    ///
-    /// The *group epoch* is the latest version. The *assignment epoch* is the version for which the current
-    /// targets were computed. A *member epoch* is the version that a member has reached. `member ≤ group` and
-    /// `assignment ≤ group`, and no epoch ever decreases.
-    Epoch
-);
-counter!(
-    /// Version of a member's assignment, incremented whenever the set of partitions assigned to the member
-    /// changes.
-    ///
-    /// Each heartbeat contains the latest revision that the member has received. If this is not the current
-    /// revision, the coordinator ignores the heartbeat's list of owned partitions. A late or duplicate
-    /// heartbeat therefore cannot release partitions.
-    Revision
-);

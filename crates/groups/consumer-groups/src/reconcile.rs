@@ -11,12 +11,12 @@
 
 use std::collections::BTreeMap;
 
+use highwater_group_member::PartitionSet;
 use highwater_types::{PartitionId, mutant};
 
 use crate::current_assignment::{CurrentAssignment, MemberState};
 use crate::group::{Group, Member};
 use crate::ids::{Epoch, MemberId, Revision};
-use crate::partition_set::PartitionSet;
 
 /// Fields of a heartbeat that affect the member's assignment.
 #[derive(Debug, Clone, Copy)]

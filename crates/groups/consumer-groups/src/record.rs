@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_group_member::PartitionSet;
 use highwater_types::{LeaderEpoch, Offset, PartitionId, TimestampMs, TopicId, TopicName};
 
 use crate::assignor::Assignor;
 use crate::classic::{ClassicMember, Generation};
 use crate::current_assignment::CurrentAssignment;
 use crate::ids::{Epoch, GroupName, InstanceId, MemberId};
-use crate::partition_set::PartitionSet;
 use crate::share::LedgerChange;
 use crate::subscription::Subscription;
 use crate::topics::TopicPartitions;

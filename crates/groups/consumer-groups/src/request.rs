@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use highwater_group_member::PartitionSet;
 use highwater_types::{LeaderEpoch, Offset, PartitionId};
 
 use crate::assignor::Assignor;
 use crate::ids::{Epoch, GroupName, InstanceId, MemberId, Revision};
-use crate::partition_set::PartitionSet;
 use crate::subscription::Subscription;
 
 /// A request to join a group (in KIP-848, a heartbeat with epoch 0). The sender owns no partitions. The

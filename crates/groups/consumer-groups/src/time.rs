@@ -1,20 +1,7 @@
 //! Clock readings passed in by callers: monotonic time for deadlines, wall-clock time for retention.
 
-use std::time::Duration;
-
+pub use highwater_group_member::Uptime;
 use highwater_types::TimestampMs;
-
-/// Monotonic time since an arbitrary origin.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
-pub struct Uptime(pub Duration);
-
-impl Uptime {
-    /// Returns this time plus `duration`.
-    #[must_use]
-    pub fn plus(self, duration: Duration) -> Self {
-        Self(self.0.saturating_add(duration))
-    }
-}
 
 /// Time of a decision, read from both clocks. Sessions use the monotonic clock, so that a wall-clock adjustment
 /// cannot expire them. Retention uses the wall clock, because its timestamps are logged and must remain valid

@@ -8,7 +8,6 @@ mod codec;
 mod full_response;
 mod large_subscriptions;
 mod leases;
-mod membership;
 mod model;
 mod order_model;
 mod queue_model;

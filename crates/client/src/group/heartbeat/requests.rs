@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use highwater_consumer_groups::membership::Sent;
-use highwater_consumer_groups::{Assignor, Epoch, PartitionSet, Revision};
+use highwater_group_member::membership::Sent;
+use highwater_group_member::{Assignor, Epoch, PartitionSet, Revision};
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
 use tokio::time::{Instant, timeout};

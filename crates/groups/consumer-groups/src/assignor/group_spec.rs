@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use highwater_group_member::PartitionSet;
 use highwater_types::{Gather as _, PartitionId, PartitionIndex, TopicId, TopicName};
 
 use crate::group::Group;
 use crate::ids::MemberId;
-use crate::partition_set::PartitionSet;
 use crate::topics::TopicPartitions;
 
 /// Number of a partition within a spec. Partitions are numbered topic by topic.

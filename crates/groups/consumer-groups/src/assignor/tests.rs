@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use highwater_group_member::PartitionSet;
 use highwater_types::{PartitionId, PartitionIndex, TopicId};
 use uuid::Uuid;
 
 use super::group_spec::Candidate;
 use super::{Assignor, GroupSpec};
 use crate::ids::MemberId;
-use crate::partition_set::PartitionSet;
 use crate::topics::TopicPartitions;
 
 fn topic(number: u128, count: u32) -> TopicPartitions {
@@ -64,7 +64,7 @@ impl Case {
         let candidate =
             |n: usize| Candidate { id: &self.ids[n], topics: self.reads[n].clone(), before: &self.before[n] };
         let candidates = (0..self.ids.len()).map(candidate).collect();
-        assignor.assign(&GroupSpec::new(candidates, self.topics.clone(), &BTreeMap::new()))
+        super::assign(assignor, &GroupSpec::new(candidates, self.topics.clone(), &BTreeMap::new()))
     }
 
     fn partitions(&self) -> Vec<(usize, PartitionId)> {

@@ -9,14 +9,14 @@
 
 use std::collections::BTreeMap;
 
+use highwater_group_member::PartitionSet;
 use highwater_types::{Gather as _, TopicId, TopicName, mutant};
 
 use super::decision_builder::DecisionBuilder;
-use crate::assignor::GroupSpec;
+use crate::assignor::{GroupSpec, assign};
 use crate::deadlines::Due;
 use crate::group::Group;
 use crate::ids::{GroupName, MemberId};
-use crate::partition_set::PartitionSet;
 use crate::record::{GroupChange, GroupHead};
 use crate::topics::TopicPartitions;
 
@@ -114,7 +114,7 @@ impl DecisionBuilder<'_> {
 
 /// Returns the members whose targets change, with their new targets.
 fn changed_targets(group: &Group, spec: &GroupSpec<'_>) -> Vec<(MemberId, PartitionSet)> {
-    let dealt = group.assignor().assign(spec);
+    let dealt = assign(group.assignor(), spec);
     let changed = spec.candidates().iter().zip(dealt).filter(|(candidate, target)| candidate.before != target);
     changed.map(|(candidate, target)| (candidate.id.clone(), target)).collect()
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use highwater_group_member::PartitionSet;
 use highwater_types::PartitionId;
 use highwater_types::limits::{GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 
@@ -12,7 +13,6 @@ use crate::classic::Generation;
 use crate::current_assignment::{CurrentAssignment, MemberState};
 use crate::error::GroupsError;
 use crate::ids::{Epoch, MemberId};
-use crate::partition_set::PartitionSet;
 use crate::record::{CommittedOffset, GroupChange, GroupHead, GroupKind, MemberDescription};
 
 impl Group {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use highwater_broker::{Broker, BrokerError, PartitionRef};
 use highwater_consumer_groups::{
     Assignor, GroupKind, GroupName, GroupPhase, GroupsError, InstanceId, MemberAnswer, MemberId, PartitionSet,
-    Subscription,
+    Subscription, UnsupportedAssignor,
 };
 use highwater_proto::v1;
 use highwater_types::{PartitionId, PartitionIndex, TopicId, TopicName, limits};
@@ -49,7 +49,7 @@ pub(super) fn assignor(assignor: i32) -> Result<Option<Assignor>, BrokerError> {
         Ok(v1::GroupAssignor::Unspecified) => Ok(None),
         Ok(v1::GroupAssignor::Uniform) => Ok(Some(Assignor::Uniform)),
         Ok(v1::GroupAssignor::Range) => Ok(Some(Assignor::Range)),
-        Err(_) => Err(GroupsError::UnsupportedAssignor { name: assignor.to_string() }.into()),
+        Err(_) => Err(GroupsError::from(UnsupportedAssignor { name: assignor.to_string() }).into()),
     }
 }
 

@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use highwater_group_member::PartitionSet;
 use highwater_types::{Gather as _, PartitionId, PartitionIndex, TopicName};
 
 use super::super::decision_builder::{DecisionBuilder, has_news};
@@ -25,7 +26,6 @@ use crate::deadlines::Due;
 use crate::error::GroupsError;
 use crate::group::{Group, Member};
 use crate::ids::{Epoch, GroupName, MemberId};
-use crate::partition_set::PartitionSet;
 use crate::reconcile::Report;
 use crate::record::{GroupChange, GroupHead, GroupKind, MemberDescription};
 

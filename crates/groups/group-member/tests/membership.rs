@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use highwater_consumer_groups::membership::{Ask, Change, MemberRequest, Sent, Verdict};
-use highwater_consumer_groups::{Epoch, MemberAnswer, Membership, PartitionSet, Revision, Uptime};
+use highwater_group_member::membership::{Ask, Change, MemberRequest, Sent, Verdict};
+use highwater_group_member::{Epoch, MemberAnswer, Membership, PartitionSet, Revision, Uptime};
 use highwater_types::{ErrorCode, PartitionId, PartitionIndex, TopicId};
 
 const SESSION: Duration = Duration::from_secs(45);

@@ -38,10 +38,7 @@ use highwater_types::{ErrorCode, Gather as _, PartitionId, mutant};
 
 pub use change::{Ask, Change, MemberRequest, Sent, Verdict};
 
-use crate::decision::MemberAnswer;
-use crate::ids::{Epoch, Revision};
-use crate::partition_set::PartitionSet;
-use crate::time::Uptime;
+use crate::{Epoch, MemberAnswer, PartitionSet, Revision, Uptime};
 
 /// State of one member, as seen by the member itself.
 #[derive(Debug, Clone)]

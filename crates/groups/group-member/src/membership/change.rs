@@ -1,9 +1,7 @@
 //! Types exchanged between a [`Membership`](super::Membership) and its caller, which sends the requests and
 //! processes the partitions.
 
-use crate::ids::{Epoch, Revision};
-use crate::partition_set::PartitionSet;
-use crate::time::Uptime;
+use crate::{Epoch, PartitionSet, Revision, Uptime};
 
 /// Identifier of a request. The caller passes this identifier back with the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -30,7 +28,7 @@ pub struct MemberRequest {
 pub enum Ask {
     /// Join the group.
     Join,
-    /// Report that the member is alive. For the fields, see [`HeartbeatRequest`](crate::HeartbeatRequest).
+    /// Report that the member is alive. For the fields, see `HeartbeatRequest` in the API.
     Heartbeat {
         /// Epoch in the last response received.
         epoch: Epoch,

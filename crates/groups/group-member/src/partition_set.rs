@@ -35,7 +35,7 @@ impl PartitionSet {
     }
 
     /// Groups the partitions by topic, in topic order.
-    pub(crate) fn by_topic(&self) -> impl Iterator<Item = (TopicId, &[PartitionId])> {
+    pub fn by_topic(&self) -> impl Iterator<Item = (TopicId, &[PartitionId])> {
         self.0.chunk_by(|a, b| a.topic == b.topic).map(|run| (run[0].topic, run))
     }
 }
