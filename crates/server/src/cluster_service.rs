@@ -16,6 +16,7 @@ use highwater_gateway::{Gateway, Session, grpc_server};
 use highwater_grpc_api::StartingNode;
 use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
+use highwater_readers::Readers;
 use highwater_types::{ErrorCode, Incarnation, NodeId, PartitionId, Term};
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
@@ -30,6 +31,8 @@ pub(crate) struct Cluster {
     pub(crate) broker: Option<Arc<Broker>>,
     /// `None` for the same time.
     pub(crate) gateway: Option<Gateway>,
+    /// `None` for the same time.
+    pub(crate) readers: Option<Readers>,
     pub(crate) bootstrap: Arc<Bootstrap>,
     pub(crate) stopping: CancellationToken,
 }
@@ -172,7 +175,13 @@ impl ClusterService for Cluster {
         &self,
         request: Request<v1::ReadKeyRequest>,
     ) -> Result<Response<v1::ReadKeyResponse>, Status> {
-        self.session(&request)?.read_key(request.into_inner()).await.map(Response::new).map_err(status)
+        let readers = self.readers.as_ref().ok_or_else(|| status(self.bootstrap.unavailable()))?;
+        readers
+            .session(self.session(&request)?)
+            .read_key(request.into_inner())
+            .await
+            .map(Response::new)
+            .map_err(status)
     }
 
     async fn write_markers(

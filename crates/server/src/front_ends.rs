@@ -19,6 +19,7 @@ use highwater_management::Management;
 use highwater_management_api::ManagementApi;
 use highwater_monitor::Monitor;
 use highwater_queues::{QueueEngine, add_coordinator_service};
+use highwater_readers::Readers;
 use highwater_registry::Registry;
 use highwater_tls::NodeTls;
 use tokio::task::JoinHandle;
@@ -36,6 +37,7 @@ use crate::metrics::ListenerStats;
 pub(crate) struct FrontEnds {
     broker: Arc<Broker>,
     pub(crate) gateway: Gateway,
+    readers: Readers,
     pub(crate) engine: QueueEngine,
     pub(crate) management: Management,
     registry: Registry,
@@ -58,6 +60,7 @@ impl FrontEnds {
         let (oidc, audience_claim) = (config.oidc.clone(), config.oidc_audience_claim.clone());
         let access = Access::new(Arc::clone(&broker), config.login(), oidc, audience_claim, stopping.clone());
         let gateway = Gateway::new(Arc::clone(&broker), access, forwarding.clone());
+        let readers = Readers::new(Arc::clone(&broker), forwarding.clone());
         let plan = MemoryPlan::of(config);
         let queues = OutboundBudget::new(plan.queues_bytes);
         let engine = QueueEngine::new(
@@ -97,6 +100,7 @@ impl FrontEnds {
         Self {
             broker,
             gateway,
+            readers,
             engine,
             management,
             registry,
@@ -119,6 +123,7 @@ impl FrontEnds {
         let cluster = Cluster {
             broker: Some(Arc::clone(broker)),
             gateway: Some(gateway.clone()),
+            readers: Some(self.readers.clone()),
             bootstrap,
             stopping: stopping.clone(),
         };
@@ -127,6 +132,7 @@ impl FrontEnds {
         let (stats, stopping) = (Arc::clone(grpc_stats), stopping.clone());
         let backends = Backends {
             gateway: gateway.clone(),
+            readers: self.readers.clone(),
             engine: engine.clone(),
             management: self.management.clone(),
             registry: self.registry.clone(),
@@ -166,6 +172,7 @@ impl FrontEnds {
         let (services, hosts) = (Box::new(grpc.in_process()), config.http_hosts.clone());
         HttpApi::new(
             self.gateway.clone(),
+            self.readers.clone(),
             self.registry.clone(),
             services,
             Box::new(move |request, session| Arc::clone(&management).respond(request, session)),

@@ -215,7 +215,7 @@ fn no_layer_below_the_front_ends_hands_out_the_broker() {
         ["Admin", "Broker", "Cluster", "ConsumerGroups", "Partitions", "ProducerIds", "Queues", "Topics"];
     let (mut wrong, mut items) = (Vec::new(), 0);
     for (path, text) in sources() {
-        if !["gateway", "listener", "management", "monitor", "queues"]
+        if !["gateway", "listener", "management", "monitor", "queues", "readers"]
             .iter()
             .any(|name| source_directory(&path).is_some_and(|found| found.ends_with(format!("{name}/src"))))
         {

@@ -53,6 +53,7 @@ use highwater_proto::v1::schema_service_server::SchemaServiceServer;
 use highwater_proto::v1::transaction_service_server::TransactionServiceServer;
 use highwater_proto::v1::work_service_server::WorkServiceServer;
 use highwater_queues::QueueEngine;
+use highwater_readers::{ReadSession, Readers};
 use highwater_registry::Registry;
 use highwater_types::limits;
 use tokio_util::sync::CancellationToken;
@@ -104,6 +105,8 @@ pub struct Grpc {
 pub struct Backends {
     /// For topics, groups and the cluster.
     pub gateway: Gateway,
+    /// For reading topics.
+    pub readers: Readers,
     /// For queues.
     pub engine: QueueEngine,
     /// For virtual hosts and definitions.
@@ -120,6 +123,7 @@ pub struct Backends {
 #[derive(Clone)]
 struct Api {
     gateway: Gateway,
+    readers: Readers,
     engine: QueueEngine,
     management: Management,
     registry: Registry,
@@ -153,12 +157,16 @@ impl Api {
         let rights = rights.unwrap_or_else(|| self.gateway.access().rights(Principal::Nobody, None));
         self.gateway.session(rights, Origin::of(request))
     }
+
+    fn read_session<T>(&self, request: &Request<T>) -> ReadSession {
+        self.readers.session(self.session(request))
+    }
 }
 
 impl Grpc {
     /// Adds the public services to `for_nodes`. Cancelling `stopping` ends their streams.
     pub fn build(
-        Backends { gateway, engine, management, registry, monitor, console_url }: Backends,
+        Backends { gateway, readers, engine, management, registry, monitor, console_url }: Backends,
         for_nodes: Routes,
         budgets: Budgets,
         calls: Arc<CallStats>,
@@ -180,6 +188,7 @@ impl Grpc {
             let (outbound, access) = (budgets.outbound.clone(), gateway.access().clone());
             let api = Api {
                 gateway,
+                readers,
                 engine,
                 management,
                 registry,

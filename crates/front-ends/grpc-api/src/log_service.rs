@@ -77,7 +77,7 @@ impl LogService for Api {
         let (responses, response) =
             ResponseSender::open(PUSHES_WAITING_MAX, self.outbound.clone(), ConnectionInfo::of(&request));
         let stream = SubscribeStream {
-            session: self.session(&request),
+            session: self.read_session(&request),
             requests: request.into_inner(),
             responses,
             stopping: self.stopping.clone(),

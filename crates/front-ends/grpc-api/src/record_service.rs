@@ -38,13 +38,13 @@ impl RecordService for Api {
 
     async fn read(&self, request: Request<v1::ReadRequest>) -> Result<Response<v1::ReadResponse>, Status> {
         record_topic(&request.get_ref().topic);
-        let (session, connection) = (self.session(&request), ConnectionInfo::of(&request));
+        let (session, connection) = (self.read_session(&request), ConnectionInfo::of(&request));
         let page = self.unless_stopping(session.read(request.into_inner())).await?;
         Ok(self.counted_response(page, EncodedFields::default(), connection.as_ref()))
     }
 
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
-        let (session, connection) = (self.session(&request), ConnectionInfo::of(&request));
+        let (session, connection) = (self.read_session(&request), ConnectionInfo::of(&request));
         let host = connection.as_ref().and_then(|connection| connection.peer);
         let (page, records) = self.unless_stopping(session.poll_group(host, request.into_inner())).await?;
         Ok(self.counted_response(page, records, connection.as_ref()))
@@ -54,7 +54,7 @@ impl RecordService for Api {
         &self,
         request: Request<v1::CommitRequest>,
     ) -> Result<Response<v1::CommitResponse>, Status> {
-        self.session(&request).commit_polled(request.into_inner()).await.map(Response::new).map_err(status)
+        self.read_session(&request).commit_polled(request.into_inner()).await.map(Response::new).map_err(status)
     }
 }
 

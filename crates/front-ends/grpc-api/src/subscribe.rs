@@ -6,9 +6,9 @@
 //! for the channel) and the messages from other leaders that the gateway has received.
 
 use futures_util::{Stream, StreamExt as _};
-use highwater_gateway::Session;
 use highwater_gateway::convert::broker_error::shutting_down;
 use highwater_proto::v1;
+use highwater_readers::ReadSession;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
@@ -17,7 +17,7 @@ use crate::response_stream::{ResponseSender, StreamEnd};
 
 /// Stream of one subscription.
 pub(crate) struct SubscribeStream<S> {
-    pub(crate) session: Session,
+    pub(crate) session: ReadSession,
     pub(crate) requests: S,
     pub(crate) responses: ResponseSender<v1::SubscribeResponse>,
     pub(crate) stopping: CancellationToken,

@@ -41,6 +41,7 @@ use highwater_gateway::access::Login;
 use highwater_gateway::compute::Effort;
 use highwater_listener::Budgets;
 use highwater_listener::connection::ConnectionInfo;
+use highwater_readers::Readers;
 use highwater_registry::Registry;
 use highwater_types::ErrorCode;
 use http::header::WWW_AUTHENTICATE;
@@ -62,6 +63,7 @@ pub use self::response::Response;
 /// The HTTP API of a running node.
 pub struct HttpApi {
     gateway: Gateway,
+    readers: Readers,
     registry: Registry,
     services: Services,
     management: ManagementHandler,
@@ -80,6 +82,7 @@ impl HttpApi {
     #[expect(clippy::too_many_arguments, reason = "there is one caller, and each argument has its own type")]
     pub fn new(
         gateway: Gateway,
+        readers: Readers,
         registry: Registry,
         services: Services,
         management: ManagementHandler,
@@ -92,6 +95,7 @@ impl HttpApi {
         let searches = Arc::new(Semaphore::new(records::SEARCH_THREADS_MAX));
         Arc::new(Self {
             gateway,
+            readers,
             registry,
             services,
             management,

@@ -3,7 +3,7 @@
 //! Their requests and responses are the messages of the gRPC API, because nodes forward them in this form. A call fails
 //! as a whole if the sender lacks one of its rights.
 
-mod added_partitions;
+pub mod added_partitions;
 pub mod authorize;
 mod compaction;
 pub mod delete_records;
@@ -11,13 +11,7 @@ pub mod describe_topics;
 pub mod fetch;
 pub mod groups;
 pub mod list_offsets;
-pub mod poll;
 pub mod produce;
 pub mod produce_stream;
-pub mod push_limit;
-pub mod read;
 mod recover_partition;
-pub mod start_offset;
-pub mod stream_warnings;
-pub mod subscribe;
 pub mod write;

@@ -21,6 +21,7 @@ impl<'a> ClusterView<'a> {
             fn is_reachable(node: NodeId) -> bool;
             fn is_drained(node: NodeId) -> bool;
     fn is_out_of_touch() -> bool;
+            fn partition_count(topic: &str) -> Option<u32>;
             fn topic_name(topic: TopicId) -> Option<String>;
         fn is_keyed(topic: &str) -> bool;
             fn kafka_brokers(listener: KafkaListener) -> Vec<KafkaBroker>;

@@ -3,7 +3,7 @@
 //! checks.
 
 pub mod broker_error;
-pub(crate) mod encoded_records;
+pub mod encoded_records;
 pub mod node_report;
 pub mod record_format;
 pub mod topic_description;
@@ -186,7 +186,7 @@ pub(crate) fn produced(produced: &Produced) -> v1::ProduceResponse {
 }
 
 /// Converts fetched batches for a response.
-pub(crate) fn batches(fetched: Fetched) -> v1::RecordData {
+pub fn batches(fetched: Fetched) -> v1::RecordData {
     v1::RecordData {
         // Clients compare their position with this field to see whether they have reached the end.
         high_watermark: fetched.readable_end().0,
@@ -212,7 +212,7 @@ pub fn read_epoch(epoch: u64) -> Result<LeaderEpoch, BrokerError> {
 }
 
 /// Converts an offset from a request. Rejects negative offsets.
-pub(crate) fn offset(value: i64) -> Result<Offset, BrokerError> {
+pub fn offset(value: i64) -> Result<Offset, BrokerError> {
     if value < 0 {
         return Err(BrokerError::invalid_request(format!("{value} is not an offset")));
     }

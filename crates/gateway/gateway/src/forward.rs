@@ -40,7 +40,7 @@ use crate::request_id::propagate_request_id;
 use crate::{convert, grpc_client};
 
 pub use self::caller::caller_named_in;
-pub(crate) use self::connection_pool::CallSlot;
+pub use self::connection_pool::CallSlot;
 pub(crate) use self::produce_upstream::{Outcome, ProduceUpstreams};
 
 /// Header that marks a forwarded call. Its value is the id of the forwarding node.
@@ -99,7 +99,7 @@ impl Forwarding {
     }
 
     /// Returns an instance that forwards the calls of one client. It shares the connections.
-    pub(crate) fn on_behalf_of(&self, sender: &Rights) -> Self {
+    pub fn on_behalf_of(&self, sender: &Rights) -> Self {
         Self { sender: sender.clone(), ..self.clone() }
     }
 
@@ -146,7 +146,7 @@ impl Forwarding {
 
     /// Returns a client for `LogService` calls that return records. Memory for the records is reserved in the
     /// connection pool's inbound budget. The other node may `wait` for them.
-    pub(crate) fn records(
+    pub fn records(
         &self,
         leader: &LeaderHint,
         wait: Duration,
@@ -173,7 +173,7 @@ impl Forwarding {
     }
 
     /// Like [`Self::records`], for `ReadKey`.
-    pub(crate) fn keys(
+    pub fn keys(
         &self,
         leader: &LeaderHint,
         wait: Duration,
@@ -245,7 +245,7 @@ pub async fn await_response<T>(
 }
 
 /// Returns the error for a failed call: either the leader's error or a connection error.
-pub(crate) fn call_error(leader: &LeaderHint, kind: CallKind, status: &Status) -> BrokerError {
+pub fn call_error(leader: &LeaderHint, kind: CallKind, status: &Status) -> BrokerError {
     if v1::ErrorDetail::from_status(status).is_some() {
         return from_status(status);
     }
@@ -265,7 +265,7 @@ pub(crate) fn call_error(leader: &LeaderHint, kind: CallKind, status: &Status) -
 }
 
 /// Returns the error for a leader that did not respond before the deadline.
-pub(crate) fn timed_out(leader: &LeaderHint, kind: CallKind) -> BrokerError {
+pub fn timed_out(leader: &LeaderHint, kind: CallKind) -> BrokerError {
     let LeaderHint { node, address } = leader;
     unanswered(kind, format!("the leader, node {node} at {address}, did not answer in time"))
 }
@@ -306,16 +306,16 @@ pub fn deadline_after(duration: Duration) -> Instant {
 }
 
 /// The part of a request that is sent to one leader.
-pub(crate) struct LeaderPart {
+pub struct LeaderPart {
     /// The leader, or `None` if it is this node.
-    pub(crate) leader: Option<LeaderHint>,
+    pub leader: Option<LeaderHint>,
     /// Indexes of this part's entries in the original request, in ascending order.
-    pub(crate) indexes: Vec<usize>,
+    pub indexes: Vec<usize>,
 }
 
 /// Splits a request into one part per leader. This node's part comes first. The others are ordered by
 /// address.
-pub(crate) fn split_by_leader(leaders: impl IntoIterator<Item = Option<LeaderHint>>) -> Vec<LeaderPart> {
+pub fn split_by_leader(leaders: impl IntoIterator<Item = Option<LeaderHint>>) -> Vec<LeaderPart> {
     let mut shares: BTreeMap<Option<String>, LeaderPart> = BTreeMap::new();
     for (index, leader) in leaders.into_iter().enumerate() {
         let address = leader.as_ref().map(|leader| leader.address.clone());

@@ -5,7 +5,7 @@
 //! `Produce`, which fails with `THROTTLED`. A forwarded call counts toward the quota only on the node that
 //! forwards it.
 
-pub(crate) mod meter;
+pub mod meter;
 mod token_bucket;
 
 use std::collections::BTreeMap;

@@ -41,6 +41,11 @@ impl Session {
         &self.rights
     }
 
+    /// Returns whether the request comes from a client or from a node.
+    pub fn origin(&self) -> Origin {
+        self.origin
+    }
+
     /// Returns what every client may know about the cluster.
     pub fn cluster(&self) -> ClusterView<'_> {
         ClusterView(&self.broker)

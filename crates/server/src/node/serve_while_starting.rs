@@ -33,8 +33,13 @@ pub(super) async fn serve_while_starting<T>(
 ) -> T {
     let (connections, receiver) = mpsc::channel(1);
     let stopping = CancellationToken::new();
-    let cluster =
-        Cluster { broker: None, gateway: None, bootstrap: Arc::clone(&bootstrap), stopping: stopping.clone() };
+    let cluster = Cluster {
+        broker: None,
+        gateway: None,
+        readers: None,
+        bootstrap: Arc::clone(&bootstrap),
+        stopping: stopping.clone(),
+    };
     let (accepted, not_started) =
         (ReceiverStream::new(receiver).boxed(), Arc::new(move || bootstrap.unavailable()));
     let serving =

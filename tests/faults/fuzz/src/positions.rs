@@ -1,7 +1,7 @@
 //! Fuzz target for the positions that readers keep: the cursor of `Read`, and the token of `Poll`.
 
-use highwater_gateway::calls::poll::is_token;
-use highwater_gateway::calls::read::is_cursor;
+use highwater_readers::poll::is_token;
+use highwater_readers::read::is_cursor;
 
 /// Parses the input as both.
 pub fn reader_position(input: &[u8]) {

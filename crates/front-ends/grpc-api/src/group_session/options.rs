@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use highwater_gateway::calls::push_limit::PushLimit;
-use highwater_gateway::calls::subscribe::position;
 use highwater_gateway::convert::record_format::RecordFormat;
 use highwater_gateway::{BrokerError, StartAt};
 use highwater_proto::v1;
+use highwater_readers::push_limit::PushLimit;
+use highwater_readers::subscribe::position;
 use highwater_types::limits;
 
 use super::pacing::Reports;

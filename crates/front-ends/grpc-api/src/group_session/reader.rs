@@ -11,12 +11,12 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use highwater_consumer_groups::PartitionSet;
-use highwater_gateway::calls::push_limit::{Oversized, POSTPONED_FOR};
 use highwater_gateway::convert::broker_error::from_detail;
 use highwater_gateway::convert::record_format::{copy_batches, size_bytes};
 use highwater_gateway::forward::missing_result;
 use highwater_gateway::{BrokerError, LeaderHint, OutboundBytes, Session};
 use highwater_proto::v1;
+use highwater_readers::push_limit::{Oversized, POSTPONED_FOR};
 use highwater_types::{ErrorCode, Offset, PartitionId, PartitionIndex, TopicId};
 use tokio::time::{Instant, sleep_until};
 

@@ -8,11 +8,11 @@ use std::time::Duration;
 use highwater_consumer_groups::PartitionSet;
 use highwater_consumer_groups::membership::Change;
 use highwater_gateway::Session;
-use highwater_gateway::calls::stream_warnings::{WarningLog, no_credit};
 use highwater_gateway::convert::broker_error::status;
 use highwater_proto::v1;
 use highwater_proto::v1::group_session_request::Message as RequestMessage;
 use highwater_proto::v1::group_session_response::Message;
+use highwater_readers::stream_warnings::{WarningLog, missing_topic_warning, no_credit};
 use highwater_types::{Offset, PartitionId};
 use tokio::time::{Instant, sleep_until};
 
@@ -155,7 +155,7 @@ impl SessionState {
     fn lasting_warnings(&self) -> Vec<v1::StreamWarning> {
         let lacks_credit = self.credit <= 0 && self.pushed_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
         let missing =
-            self.member.request().topics.iter().filter_map(|topic| self.caller.missing_topic_warning(topic));
+            self.member.request().topics.iter().filter_map(|topic| missing_topic_warning(&self.caller, topic));
         let all = lacks_credit.then(no_credit).into_iter().chain(self.reader.oversized()).chain(missing);
         all.take(WARNINGS_REPEATED_MAX).collect()
     }

@@ -5,12 +5,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub(super) use highwater_gateway::calls::start_offset::StartOffset;
-use highwater_gateway::calls::start_offset::{QUERIES_PER_PARTITION_MAX, place, queries};
 use highwater_gateway::convert::broker_error::from_detail;
 use highwater_gateway::forward::missing_result;
 use highwater_gateway::{BrokerError, Session, StartAt};
 use highwater_proto::v1;
+pub(super) use highwater_readers::start_offset::StartOffset;
+use highwater_readers::start_offset::{QUERIES_PER_PARTITION_MAX, place, queries};
 use highwater_types::{ErrorCode, Offset, TopicId, limits};
 use tokio::time::timeout;
 

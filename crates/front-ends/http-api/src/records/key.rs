@@ -4,8 +4,8 @@
 
 use bytes::Bytes;
 use highwater_gateway::Session;
-use highwater_gateway::calls::read::KeyFilter;
 use highwater_proto::v1;
+use highwater_readers::read::KeyFilter;
 
 use crate::content::from_json;
 use crate::failure::Failure;

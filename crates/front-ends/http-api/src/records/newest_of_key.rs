@@ -9,8 +9,9 @@
 
 use std::time::Duration;
 
-use highwater_gateway::calls::read::{KeyFilter, Page, PageOptions, Start, TopicReader};
-use highwater_gateway::{BrokerError, Session, StartAt};
+use highwater_gateway::{BrokerError, StartAt};
+use highwater_readers::ReadSession;
+use highwater_readers::read::{KeyFilter, Page, PageOptions, Start, TopicReader};
 use highwater_types::{ErrorCode, Offset};
 use prost::Message as _;
 use tokio::time::Instant;
@@ -25,7 +26,7 @@ const FULL_PAGE_BYTES: usize = 1 << 20;
 const PAGE_TIME: Duration = Duration::from_millis(500);
 
 pub(super) struct NewestOfKey {
-    session: Session,
+    session: ReadSession,
     topic: String,
     key: KeyFilter,
     /// Stands behind the unread records. It only keeps the position, and never reads.
@@ -37,7 +38,7 @@ pub(super) struct NewestOfKey {
 impl NewestOfKey {
     /// Reads the records before the position of a forward reader of this key.
     pub(super) fn before(
-        session: Session,
+        session: ReadSession,
         topic: &str,
         key: KeyFilter,
         position: TopicReader,

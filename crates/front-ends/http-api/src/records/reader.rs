@@ -7,12 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt as _, TryFutureExt as _};
-use highwater_gateway::calls::read::{
-    NewestFirstReader, PAGE_RECORDS_MAX, Page, PageOptions, Survey, TopicReader,
-};
 use highwater_gateway::convert::broker_error::detail;
 use highwater_gateway::forward::Origin;
 use highwater_proto::v1;
+use highwater_readers::read::{NewestFirstReader, PAGE_RECORDS_MAX, Page, PageOptions, Survey, TopicReader};
 
 use super::decoder::decode_page;
 use super::decoder_choice::Choices;
@@ -128,7 +126,8 @@ impl Reader {
 
 impl Source {
     async fn open(caller: &Caller, request: &v1::ReadRecordsRequest) -> Result<Self, Failure> {
-        let session = caller.api.gateway.session(caller.rights.clone(), Origin::Client);
+        let session =
+            caller.api.readers.session(caller.api.gateway.session(caller.rights.clone(), Origin::Client));
         let v1::ReadRecordsRequest { topic, cursor, newest_first, .. } = request;
         let wanted = WantedKey::of(request)?;
         let (forward, held_back) = if cursor.is_empty() {

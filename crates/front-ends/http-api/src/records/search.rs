@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use highwater_gateway::BrokerError;
-use highwater_gateway::calls::read::Judge;
 use highwater_proto::v1;
+use highwater_readers::read::Judge;
 use highwater_schemas::Part;
 use highwater_types::ErrorCode;
 use parking_lot::Mutex;

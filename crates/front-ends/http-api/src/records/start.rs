@@ -1,8 +1,9 @@
 //! Reads where a client wants to start, in the forms of the command line.
 
-use highwater_gateway::calls::read::{Start, TopicReader};
-use highwater_gateway::{Session, StartAt};
+use highwater_gateway::StartAt;
 use highwater_proto::v1;
+use highwater_readers::ReadSession;
+use highwater_readers::read::{Start, TopicReader};
 use highwater_types::position_text::{self, Position};
 use highwater_types::time_text::timestamp_from_seconds;
 use highwater_types::{Offset, TimestampMs};
@@ -27,7 +28,7 @@ pub(crate) async fn get_time(caller: &Caller, request: v1::GetTimeRequest) -> Re
 
 /// Opens a reader at the request's `from`.
 pub(super) async fn start_reader(
-    session: &Session,
+    session: &ReadSession,
     request: &v1::ReadRecordsRequest,
     wanted: &WantedKey,
     now: TimestampMs,

@@ -32,12 +32,7 @@ pub(super) async fn catch_up(broker: &Broker, topic: &str, partition: u32) -> Re
 ///
 /// # Errors
 /// Returns an error if the key had another partition when the topic had fewer.
-pub(super) fn only_partition_of(
-    broker: &Broker,
-    topic: &str,
-    key: &[u8],
-    count: u32,
-) -> Result<u32, BrokerError> {
+pub fn only_partition_of(broker: &Broker, topic: &str, key: &[u8], count: u32) -> Result<u32, BrokerError> {
     let earlier = broker.cluster().earlier_partition_counts(topic);
     let counts = earlier.into_iter().filter(|earlier| *earlier < count).chain([count]);
     let homes: BTreeSet<u32> = counts.map(|count| partition_for_key(key, count).0).collect();

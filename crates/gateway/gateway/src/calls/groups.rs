@@ -4,7 +4,7 @@
 //! The client's own node removes from an answer what the client may not see. The coordinator cannot be relied on for
 //! this: without logins, it does not learn who the client is.
 
-pub(super) mod convert;
+pub mod convert;
 mod describe;
 pub mod lag;
 mod list;

@@ -15,7 +15,7 @@ use super::record_format::{Output, timestamp_ms};
 
 /// The `format` with which a node fetches them. They arrive as the only element of `RecordData.batches`. The number is
 /// not in the API's enum, because it is of no use to a client.
-pub(crate) const ENCODED_FORMAT: i32 = 1000;
+pub const ENCODED_FORMAT: i32 = 1000;
 
 /// Field numbers and wire types, as protobuf combines them.
 const RECORDS: u8 = 1 << 3 | 2;
@@ -85,7 +85,7 @@ impl Output for Encoder {
 }
 
 /// Returns the size of each record. Ends early at one that is cut short.
-pub(crate) fn sizes(mut encoded: &[u8]) -> impl Iterator<Item = usize> {
+pub fn sizes(mut encoded: &[u8]) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let (before, mut rest) = (encoded.len(), encoded.get(1..)?);
         let length = prost::decode_length_delimiter(&mut rest).ok()?;
@@ -95,7 +95,7 @@ pub(crate) fn sizes(mut encoded: &[u8]) -> impl Iterator<Item = usize> {
 }
 
 /// Returns the first record and its size, unless there is none or it is damaged.
-pub(crate) fn first(encoded: &Bytes) -> Option<(v1::StoredRecord, usize)> {
+pub fn first(encoded: &Bytes) -> Option<(v1::StoredRecord, usize)> {
     let size = sizes(encoded).next()?;
     Some((v1::StoredRecord::decode_length_delimited(encoded.slice(1..size)).ok()?, size))
 }

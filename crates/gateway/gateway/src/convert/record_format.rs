@@ -52,7 +52,7 @@ impl RecordFormat {
     }
 
     /// Lowers the size limit of a response to what this format allows.
-    pub(crate) fn limit(self, max_bytes: usize) -> usize {
+    pub fn limit(self, max_bytes: usize) -> usize {
         match self {
             Self::Batches => max_bytes,
             Self::Records => max_bytes.min(limits::DECODED_FETCH_BYTES_MAX),
@@ -60,13 +60,13 @@ impl RecordFormat {
     }
 
     /// Returns whether [`RecordFormat::render`] has to decode or copy these records.
-    pub(crate) fn converts(self, fetched: &Fetched) -> bool {
+    pub fn converts(self, fetched: &Fetched) -> bool {
         !fetched.batches.is_empty() && (self == Self::Records || fetched.has_gaps)
     }
 
     /// Reserves memory for the conversion of `stored_bytes` that have just been read. Then runs `render` with the size
     /// limit that this memory allows.
-    pub(crate) async fn convert_within<T: Send + 'static>(
+    pub async fn convert_within<T: Send + 'static>(
         self,
         budget: &OutboundBudget,
         stored_bytes: usize,
@@ -85,7 +85,7 @@ impl RecordFormat {
     /// Converts the records, starting at offset `from`, and returns them with their total size. In the
     /// single-record format, the result stops before the first record that would exceed `max_bytes`, but
     /// contains at least one record. To continue, start at the result's `next_offset`.
-    pub(crate) fn render(
+    pub fn render(
         self,
         cache: &BatchCache,
         fetched: Fetched,
@@ -227,7 +227,7 @@ pub(crate) fn decode(
 }
 
 /// Copies a record, because a slice would keep its whole batch in memory.
-pub(crate) fn detach(record: &mut v1::Record) {
+pub fn detach(record: &mut v1::Record) {
     let headers = record.headers.iter_mut().map(|header| &mut header.value);
     for bytes in [&mut record.key, &mut record.value].into_iter().chain(headers).flatten() {
         *bytes = Bytes::copy_from_slice(bytes);

@@ -120,7 +120,7 @@ fn windows(endpoint: Endpoint, earlier_connections: usize) -> Endpoint {
 
 /// A connection that reserves memory for its responses in the pool's budget.
 #[derive(Clone)]
-pub(crate) struct Metered {
+pub struct Metered {
     channel: Channel,
     budget: InboundBudget,
 }

@@ -14,7 +14,8 @@ use highwater_types::{PartitionId, PartitionIndex, TopicId, TopicName, limits};
 use crate::convert::broker_error::detail;
 use crate::convert::{topic_id, topic_ref};
 
-pub(crate) fn group(name: &str) -> Result<GroupName, BrokerError> {
+/// Checks the name of a group.
+pub fn group(name: &str) -> Result<GroupName, BrokerError> {
     Ok(GroupName::new(name)?)
 }
 
@@ -23,7 +24,7 @@ pub(super) fn member(id: &str) -> Result<MemberId, BrokerError> {
 }
 
 /// Converts the instance id of a member. The id is empty for dynamic members.
-pub(crate) fn instance(id: &str) -> Result<Option<InstanceId>, BrokerError> {
+pub fn instance(id: &str) -> Result<Option<InstanceId>, BrokerError> {
     match id {
         "" => Ok(None),
         id => Ok(Some(InstanceId::new(id)?)),
@@ -31,7 +32,7 @@ pub(crate) fn instance(id: &str) -> Result<Option<InstanceId>, BrokerError> {
 }
 
 /// Converts the topics to which a member subscribes.
-pub(crate) fn subscription(topics: Vec<String>) -> Result<Subscription, BrokerError> {
+pub fn subscription(topics: Vec<String>) -> Result<Subscription, BrokerError> {
     let names = topics.into_iter().map(|topic| {
         let name = TopicName::new(&topic).map_err(|error| BrokerError::from(error).with_topic(&topic))?;
         if name.is_internal() {

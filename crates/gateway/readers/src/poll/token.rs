@@ -15,7 +15,7 @@ use highwater_types::limits::PARTITIONS_PER_REQUEST_MAX;
 use prost::Message;
 
 use super::pace::Pace;
-use crate::calls::read::Topic;
+use crate::read::Topic;
 
 const VERSION: u32 = 1;
 /// Enough for as many partitions as one request can name.

@@ -26,11 +26,11 @@ use tokio::time::Instant;
 use self::member::{Interruption, LEASE_SLACK_MS, Member, is_fenced};
 use self::owned_partitions::{OwnedPartitions, is_lasting};
 use self::token::Token;
-use super::authorize::Authorize as _;
-use super::groups::convert::{group, instance, subscription};
-use super::read::{Page, PageOptions, wait_time};
-use super::subscribe::position;
-use crate::{MessageLimit, Session};
+use crate::ReadSession;
+use crate::read::{Page, PageLimit, PageOptions, wait_time};
+use crate::subscribe::position;
+use highwater_gateway::calls::authorize::Authorize as _;
+use highwater_gateway::calls::groups::convert::{group, instance, subscription};
 
 const WAIT_MS_DEFAULT: u32 = 5000;
 /// The tag and the value of `lost_records`.
@@ -41,15 +41,15 @@ type Polled = (v1::PollResponse, EncodedFields);
 
 /// One execution of a `Poll`.
 struct Poll<'a> {
-    session: &'a Session,
+    session: &'a ReadSession,
     /// Its topics are sorted.
     request: &'a v1::PollRequest,
     start: StartAt,
     waits_until: Instant,
-    limit: MessageLimit,
+    limit: PageLimit,
 }
 
-impl Session {
+impl ReadSession {
     /// Consumes as a member of a group. `host` is the caller's address. The caller must send both parts of the result
     /// as one message, and count it toward the outbound budget. If the future is dropped, the request can be repeated.
     pub fn poll_group(
@@ -68,7 +68,7 @@ impl Session {
                 request: &request,
                 start: position(request.start)?,
                 waits_until: Instant::now() + wait_time(request.wait_ms.unwrap_or(WAIT_MS_DEFAULT))?,
-                limit: MessageLimit::of(request.max_message_bytes),
+                limit: PageLimit::of(request.max_message_bytes),
             };
             poll.execute(host).await
         })

@@ -11,8 +11,9 @@ use highwater_types::{Gather as _, limits};
 use super::positions::Leader;
 use super::upstreams::{LeaderRequest, Upstreams, partition_error};
 use super::{parse, push};
-use crate::forward::{Forwarding, LeaderPart, Origin, split_by_leader};
-use crate::{Session, convert};
+use crate::ReadSession;
+use highwater_gateway::convert;
+use highwater_gateway::forward::{Forwarding, LeaderPart, Origin, split_by_leader};
 
 /// Record sources of one subscription: at most one for each leader.
 #[derive(Default)]
@@ -41,12 +42,12 @@ impl Sources {
     /// Starts reading the partitions led by this node. Streams to other leaders are opened on the first call
     /// to [`Sources::next`]. Also returns all partitions with their leaders.
     pub(super) async fn start(
-        session: &Session,
+        session: &ReadSession,
         start: &v1::SubscribeStart,
     ) -> Result<(Self, Vec<(u32, Leader)>), BrokerError> {
         // An invalid request must fail as a whole, not per leader.
         parse(start.clone())?;
-        let (local, wanted) = split(&session.broker, session.origin, start);
+        let (local, wanted) = split(&session.broker, session.origin(), start);
         let mut sources = Self::default();
         let local = match local {
             Local::All => sources.open_local(session, start).await?,
@@ -67,7 +68,7 @@ impl Sources {
     /// Returns the partitions that `start` stands for.
     async fn open_local(
         &mut self,
-        session: &Session,
+        session: &ReadSession,
         start: &v1::SubscribeStart,
     ) -> Result<Vec<u32>, BrokerError> {
         let mut local = session.broker.partitions().subscribe(parse(start.clone())?).await?;
@@ -85,7 +86,7 @@ impl Sources {
 
     /// Replaces a leader's source with one for the partitions that `start` lists, if any. All notices must have been
     /// taken, because they would pass for those of the new source.
-    pub(super) fn reopen(&mut self, session: &Session, leader: Leader, start: v1::SubscribeStart) {
+    pub(super) fn reopen(&mut self, session: &ReadSession, leader: Leader, start: v1::SubscribeStart) {
         let start = (!start.partitions.is_empty()).then_some(start);
         let Some(leader) = leader else {
             (self.local, self.reopening) = (None, start);
@@ -98,7 +99,7 @@ impl Sources {
     }
 
     /// Returns a message about the start or end of a partition, without waiting for other nodes. Cancel-safe.
-    pub(super) async fn take_notice(&mut self, session: &Session) -> Option<v1::SubscribeResponse> {
+    pub(super) async fn take_notice(&mut self, session: &ReadSession) -> Option<v1::SubscribeResponse> {
         if let Some(start) = self.reopening.clone() {
             // Boxed, because every push would otherwise carry this future.
             let opened = Box::pin(self.open_local(session, &start)).await;

@@ -18,15 +18,16 @@ use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs};
 use self::positions::Positions;
 use self::sources::{Next, Sources};
 use self::upstreams::partition_error;
-use super::authorize::Authorize as _;
-use super::push_limit::{Oversized, POSTPONED_FOR, PushLimit};
-use super::read::Topic;
-use super::stream_warnings::{WarningLog, no_credit};
-use crate::convert::broker_error::detail;
-use crate::convert::record_format::RecordFormat;
-use crate::forward::Origin;
-use crate::quotas::meter::Meter;
-use crate::{Session, convert};
+use crate::ReadSession;
+use crate::push_limit::{Oversized, POSTPONED_FOR, PushLimit};
+use crate::read::Topic;
+use crate::stream_warnings::{WarningLog, no_credit};
+use highwater_gateway::calls::authorize::Authorize as _;
+use highwater_gateway::convert;
+use highwater_gateway::convert::broker_error::detail;
+use highwater_gateway::convert::record_format::RecordFormat;
+use highwater_gateway::forward::Origin;
+use highwater_gateway::quotas::meter::Meter;
 
 /// A node that is out of touch sends its client away after an outage of this length. A hand-over takes less.
 const CUT_OFF_AFTER: Duration = Duration::from_secs(2);
@@ -35,7 +36,7 @@ const WARN_AFTER: Duration = Duration::from_secs(10);
 
 /// A client's subscription to one topic.
 pub struct TopicSubscription {
-    session: Session,
+    session: ReadSession,
     meter: Meter,
     /// The request for a leader, without its partitions. Also used to check before each push that the client still
     /// has access.
@@ -59,7 +60,7 @@ pub struct TopicSubscription {
 /// Records in the client's format, and their size.
 type Rendered = Result<(v1::RecordData, usize), BrokerError>;
 
-impl Session {
+impl ReadSession {
     /// Starts a subscription. Its caller keeps track of the client's credit.
     pub fn subscribe(
         &self,
@@ -67,7 +68,7 @@ impl Session {
     ) -> BoxFuture<'_, Result<TopicSubscription, BrokerError>> {
         Box::pin(async move {
             start.authorize(self)?;
-            let follows_leaders = self.origin != Origin::Node && wants_to_follow(&start);
+            let follows_leaders = self.origin() != Origin::Node && wants_to_follow(&start);
             start.follows_leaders = Some(follows_leaders);
             // This node enforces the message limit, because a leader of an older version would not.
             let mut limit = PushLimit::parse(start.max_push_bytes, start.max_message_bytes)?;

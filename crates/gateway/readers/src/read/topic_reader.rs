@@ -16,9 +16,10 @@ use super::key_reader::{AT_LOG_START, KeyFilter};
 use super::lost_records::{Reliance, epoch_or_0};
 use super::page_reader::outcome;
 use super::{Page, PageOptions, PageReader, Position, Topic};
-use crate::calls::start_offset::place;
-use crate::forward::missing_result;
-use crate::{Session, convert, to};
+use crate::ReadSession;
+use crate::start_offset::place;
+use highwater_gateway::forward::missing_result;
+use highwater_gateway::{convert, to};
 
 /// Keeps a cursor small enough for the head of an HTTP request.
 const PARTITIONS_MAX: usize = 1000;
@@ -49,14 +50,14 @@ pub enum Start {
 impl TopicReader {
     /// Starts in these partitions. Without any, reads all, also those that are added later.
     pub fn start<'a>(
-        session: &'a Session,
+        session: &'a ReadSession,
         name: &'a str,
         partitions: &'a [u32],
         start: Start,
     ) -> BoxFuture<'a, Result<Self, BrokerError>> {
         let (has_all_partitions, last) = (partitions.is_empty(), partitions.iter().copied().max().unwrap_or(0));
         Box::pin(async move {
-            session.rights.require(to::Consume, name)?;
+            session.rights().require(to::Consume, name)?;
             let found = session.topic_to_read(name, None, last).await?;
             let partitions: Vec<u32> =
                 if has_all_partitions { (0..found.count).collect() } else { partitions.to_vec() };
@@ -70,13 +71,13 @@ impl TopicReader {
 
     /// Starts in the partition of a key, and leaves out the records of other keys. The topic must be keyed.
     pub fn start_of_key<'a>(
-        session: &'a Session,
+        session: &'a ReadSession,
         name: &'a str,
         filter: KeyFilter,
         start: Start,
     ) -> BoxFuture<'a, Result<Self, BrokerError>> {
         Box::pin(async move {
-            session.rights.require(to::Consume, name)?;
+            session.rights().require(to::Consume, name)?;
             filter.check()?;
             let partition = partition_for_key(&filter.key, session.topic_to_read(name, None, 0).await?.count).0;
             // A leader of an older version would not know the call.
@@ -91,7 +92,7 @@ impl TopicReader {
 
     /// Continues at the [`TopicReader::cursor`] of an earlier reader, from any node.
     pub fn resume<'a>(
-        session: &'a Session,
+        session: &'a ReadSession,
         name: &'a str,
         cursor: &'a str,
     ) -> BoxFuture<'a, Result<Self, BrokerError>> {
@@ -233,7 +234,7 @@ impl TopicReader {
     }
 }
 
-fn page_reader(session: &Session, topic: Topic, positions: Vec<Position>, record_bytes: u32) -> PageReader {
+fn page_reader(session: &ReadSession, topic: Topic, positions: Vec<Position>, record_bytes: u32) -> PageReader {
     let mut pages = PageReader::new(session.clone(), vec![topic], record_bytes);
     (pages.positions, pages.checks_logs) = (positions, true);
     pages
@@ -241,11 +242,11 @@ fn page_reader(session: &Session, topic: Topic, positions: Vec<Position>, record
 
 /// Finds the topic of a cursor, if it is still the same and the client may read it.
 pub(super) async fn find_again(
-    session: &Session,
+    session: &ReadSession,
     Topic { name, id }: &Topic,
     last_partition: u32,
 ) -> Result<TopicPartitions, BrokerError> {
-    session.rights.require(to::Consume, name)?;
+    session.rights().require(to::Consume, name)?;
     let id = convert::topic_id(id).ok();
     let found = session.topic_to_read(name, id, last_partition).await?;
     if id != Some(found.topic) {
@@ -267,7 +268,7 @@ pub(super) fn check_size(partitions: usize) -> Result<(), BrokerError> {
 }
 
 async fn start_positions(
-    session: &Session,
+    session: &ReadSession,
     topic: &Topic,
     partitions: &[u32],
     start: Start,
@@ -297,7 +298,7 @@ async fn start_positions(
 }
 
 async fn fetch_offsets(
-    session: &Session,
+    session: &ReadSession,
     topic: &Topic,
     partition: u32,
     from: Offset,

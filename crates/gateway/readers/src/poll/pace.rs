@@ -7,7 +7,7 @@
 
 use highwater_types::TimestampMs;
 
-use crate::calls::read::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX};
+use crate::read::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX};
 
 /// A page grows beyond the default only as far as the member processes it in this time. That is a quarter of the
 /// shortest lease, and it bounds how long a rebalance waits and how much work a crash repeats.

@@ -13,10 +13,11 @@ use highwater_types::{ErrorCode, TimestampMs};
 use tokio::time::{Instant, sleep};
 
 use super::token::Token;
-use crate::calls::read::{ELECTION_PATIENCE, may_pass};
-use crate::convert::broker_error::from_detail;
-use crate::forward::{CallKind, missing_result, timed_out};
-use crate::{Session, to};
+use crate::ReadSession;
+use crate::read::{ELECTION_PATIENCE, may_pass};
+use highwater_gateway::convert::broker_error::from_detail;
+use highwater_gateway::forward::{CallKind, missing_result, timed_out};
+use highwater_gateway::to;
 
 /// The coordinator waits this much longer than the lease, because it counts from a heartbeat before the response.
 pub(super) const LEASE_SLACK_MS: u32 = 1000;
@@ -30,7 +31,7 @@ const TAKEOVERS_MAX: u32 = 3;
 
 /// Acts as the member in a token.
 pub(super) struct Member<'a> {
-    pub(super) session: &'a Session,
+    pub(super) session: &'a ReadSession,
     pub(super) token: &'a Token,
     group: GroupName,
 }
@@ -59,7 +60,7 @@ impl Interruption {
 }
 
 impl<'a> Member<'a> {
-    pub(super) fn new(session: &'a Session, token: &'a Token) -> Result<Self, BrokerError> {
+    pub(super) fn new(session: &'a ReadSession, token: &'a Token) -> Result<Self, BrokerError> {
         Ok(Self { session, token, group: GroupName::new(&token.group)? })
     }
 
@@ -81,8 +82,10 @@ impl<'a> Member<'a> {
             }
             // The group keeps the partitions for the next join with this instance id.
             let (group, member_id) = (self.token.group.clone(), holder.member_id);
-            self.ask(v1::LeaveGroupRequest { group, member_id, for_a_while: true }, Session::leave_group)
-                .await?;
+            self.ask(v1::LeaveGroupRequest { group, member_id, for_a_while: true }, |session, request| {
+                session.leave_group(request)
+            })
+            .await?;
         }
         self.try_join(host, poll).await
     }
@@ -128,7 +131,7 @@ impl<'a> Member<'a> {
 
     async fn members(&self) -> Result<Vec<v1::GroupMember>, BrokerError> {
         let request = v1::DescribeGroupRequest { group: self.token.group.clone(), include_lag: false };
-        match self.ask(request, Session::describe_group).await {
+        match self.ask(request, |session, request| session.describe_group(request)).await {
             Err(error) if error.code == ErrorCode::UnknownGroup => Ok(Vec::new()),
             described => Ok(described?.members),
         }
@@ -184,7 +187,7 @@ impl<'a> Member<'a> {
         let (member_epoch, revision) = (self.token.epoch.unwrap_or(0), self.token.revision);
         let (group, member_id) = (self.token.group.clone(), self.token.member_id.clone());
         let request = v1::HeartbeatRequest { group, member_id, member_epoch, revision, ..request };
-        let heard = self.ask(request, Session::heartbeat).await;
+        let heard = self.ask(request, |session, request| session.heartbeat(request)).await;
         match heard.and_then(|heard| heard.membership.ok_or_else(missing_result)) {
             Ok(now) if (now.member_epoch, now.revision) == (member_epoch, revision) => Ok(()),
             Ok(now) => Err(Interruption::Changed(now)),
@@ -204,7 +207,7 @@ impl<'a> Member<'a> {
         let (group, member_id) = (self.token.group.clone(), self.token.member_id.clone());
         let (member_epoch, is_in_transaction) = (self.token.epoch.unwrap_or(0), transaction.is_some());
         let request = v1::CommitOffsetsRequest { group, member_id, member_epoch, offsets, transaction };
-        let results = self.ask(request, Session::commit_offsets).await?.results;
+        let results = self.ask(request, |session, request| session.commit_offsets(request)).await?.results;
         for error in results.into_iter().filter_map(|result| result.error).map(from_detail) {
             match error.code {
                 // Another topic has the name now, so nobody will read these records again.
@@ -226,7 +229,7 @@ impl<'a> Member<'a> {
             return Ok(Vec::new());
         }
         let request = v1::FetchOffsetsRequest { group: self.token.group.clone(), topics };
-        let offsets = self.ask(request, Session::fetch_offsets).await?.offsets;
+        let offsets = self.ask(request, |session, request| session.fetch_offsets(request)).await?.offsets;
         if offsets.len() != asked {
             return Err(missing_result());
         }
@@ -256,13 +259,13 @@ impl<'a> Member<'a> {
     pub(super) async fn leave(&self) -> Result<(), BrokerError> {
         let (group, member_id) = (self.token.group.clone(), self.token.member_id.clone());
         let request = v1::LeaveGroupRequest { group, member_id, for_a_while: false };
-        self.ask(request, Session::leave_group).await.map(drop)
+        self.ask(request, |session, request| session.leave_group(request)).await.map(drop)
     }
 
     fn ask<R: Clone + Send + Sync + 'static, T: Send + 'static>(
         &self,
         request: R,
-        call: for<'s> fn(&'s Session, R) -> BoxFuture<'s, Result<T, BrokerError>>,
+        call: for<'s> fn(&'s ReadSession, R) -> BoxFuture<'s, Result<T, BrokerError>>,
     ) -> BoxFuture<'_, Result<T, BrokerError>> {
         let (session, group) = (self.session, &self.group);
         Box::pin(async move {
@@ -274,7 +277,7 @@ impl<'a> Member<'a> {
                     error = coordinator_replaced(session, group) => Err(error),
                 };
                 let error = match outcome {
-                    Err(error) if ends_soon(&error) && session.rights.check_login().is_ok() => error,
+                    Err(error) if ends_soon(&error) && session.rights().check_login().is_ok() => error,
                     outcome => return outcome,
                 };
                 let now = Instant::now();
@@ -289,13 +292,13 @@ impl<'a> Member<'a> {
 
 /// Finds one of the user's transactional ids whose transaction may have been aborted at or after `since`.
 fn id_aborted_since(
-    session: &Session,
+    session: &ReadSession,
     since: TimestampMs,
 ) -> BoxFuture<'_, Result<Option<String>, BrokerError>> {
     Box::pin(async move {
         let mut list = session.broker.transactions().list(TransactionFilter::AbortedSince(since)).await;
         let mut aborted = list.transactions.into_iter().filter(|it| it.status.may_have_aborted_since(since));
-        match aborted.find(|it| session.rights.may(to::Transact, &it.id)) {
+        match aborted.find(|it| session.rights().may(to::Transact, &it.id)) {
             Some(transaction) => Ok(Some(transaction.id)),
             None => list.errors.pop().map_or(Ok(None), Err),
         }
@@ -321,7 +324,7 @@ fn ends_soon(error: &BrokerError) -> bool {
 }
 
 /// Completes when the other node that coordinates the group now has a successor. If it is paused, it never answers.
-async fn coordinator_replaced(session: &Session, group: &GroupName) -> BrokerError {
+async fn coordinator_replaced(session: &ReadSession, group: &GroupName) -> BrokerError {
     let groups = session.broker.groups();
     let Ok(Some(before)) = groups.coordinator_elsewhere(group).await else { return pending().await };
     // The node's views of who leads can differ for a moment, so a healthy coordinator gets time to answer.

@@ -5,8 +5,8 @@ use highwater_proto::v1;
 use highwater_proto::v1::offset_query::Query;
 use highwater_types::{Offset, PartitionIndex};
 
-use crate::convert::broker_error::from_detail;
-use crate::forward::missing_result;
+use highwater_gateway::convert::broker_error::from_detail;
+use highwater_gateway::forward::missing_result;
 
 /// Maximum number of offset queries for one partition.
 pub const QUERIES_PER_PARTITION_MAX: usize = 3;

@@ -22,12 +22,13 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::lost_records::{Reliance, epoch_or_0};
 use super::page::{Offer, Page, PageOptions, Survey, too_large};
-use crate::calls::fetch::fetch_from;
-use crate::convert::broker_error::from_detail;
-use crate::convert::encoded_records::{self, ENCODED_FORMAT};
-use crate::convert::record_format::detach;
-use crate::forward::{LeaderPart, missing_result};
-use crate::{Session, to};
+use crate::ReadSession;
+use highwater_gateway::calls::fetch::fetch_from;
+use highwater_gateway::convert::broker_error::from_detail;
+use highwater_gateway::convert::encoded_records::{self, ENCODED_FORMAT};
+use highwater_gateway::convert::record_format::detach;
+use highwater_gateway::forward::{LeaderPart, missing_result};
+use highwater_gateway::to;
 
 /// A search reports its progress this often. The client stops it by not asking again.
 pub(super) const SEARCH_TIME: Duration = Duration::from_millis(500);
@@ -45,7 +46,7 @@ const EMPTY_ANSWER_PAUSE: Duration = Duration::from_millis(20);
 
 /// Reads partitions of any topics, with the rights and the quota of a session.
 pub(crate) struct PageReader {
-    pub(crate) session: Session,
+    pub(crate) session: ReadSession,
     pub(crate) topics: Vec<Topic>,
     /// In the order of their turns.
     pub(crate) positions: Vec<Position>,
@@ -127,7 +128,7 @@ impl Position {
 }
 
 impl PageReader {
-    pub(crate) fn new(session: Session, topics: Vec<Topic>, record_bytes: u32) -> Self {
+    pub(crate) fn new(session: ReadSession, topics: Vec<Topic>, record_bytes: u32) -> Self {
         Self {
             session,
             topics,
@@ -193,7 +194,7 @@ impl PageReader {
         let mut is_checked = vec![false; self.topics.len()];
         for at in &self.positions {
             if !std::mem::replace(&mut is_checked[at.topic], true) {
-                self.session.rights.require(to::Consume, &self.topics[at.topic].name)?;
+                self.session.rights().require(to::Consume, &self.topics[at.topic].name)?;
             }
         }
         Ok(())
@@ -405,7 +406,8 @@ impl<'a> Draft<'a> {
     /// Adds an eighth, because a few records too many cost less than another fetch.
     fn missing_bytes(&self, record_bytes: u32) -> usize {
         let records = (self.options.records_max as usize).saturating_sub(self.page.count);
-        let bytes = records.saturating_mul(crate::convert::bytes_or(record_bytes, RECORD_BYTES_DEFAULT));
+        let bytes =
+            records.saturating_mul(highwater_gateway::convert::bytes_or(record_bytes, RECORD_BYTES_DEFAULT));
         let room = self.page.room(self.options);
         bytes.saturating_add(bytes / 8).min(room).clamp(self.fetch_bytes_min, FETCH_BYTES_MAX)
     }

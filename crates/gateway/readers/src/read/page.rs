@@ -9,9 +9,9 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use super::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, at_most};
-use crate::MessageLimit;
-use crate::convert::broker_error::detail;
-use crate::convert::encoded_records;
+use highwater_gateway::MessageLimit;
+use highwater_gateway::convert::broker_error::detail;
+use highwater_gateway::convert::encoded_records;
 
 /// What gRPC's clients accept by default. Under a higher limit, a page ends with the record that reaches this size.
 pub(super) const PAGE_BYTES: usize = limits::GRPC_CLIENT_MESSAGE_BYTES;
@@ -146,10 +146,14 @@ pub(super) fn too_large(record: v1::StoredRecord, bytes: usize, options: &PageOp
     error.with_topic(topic).with_partition(PartitionIndex(partition))
 }
 
-impl MessageLimit {
+/// The size of the largest response with a page that a client accepts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PageLimit(usize);
+
+impl PageLimit {
     /// Every client of a page knows the field, so one that leaves it out has gRPC's default.
-    fn response_bytes_max(self) -> usize {
-        self.safe_bytes().min(limits::GRPC_MESSAGE_BYTES_MAX)
+    pub(crate) fn of(max_message_bytes: u32) -> Self {
+        Self(MessageLimit::of(max_message_bytes).safe_bytes().min(limits::GRPC_MESSAGE_BYTES_MAX))
     }
 
     /// `other_bytes` is the most that the response takes without records and errors.
@@ -159,9 +163,8 @@ impl MessageLimit {
             given => at_most("max_records", given, PAGE_RECORDS_MAX)?,
         };
         let needed = other_bytes + ERROR_BYTES;
-        let Some(bytes_max) = self.response_bytes_max().checked_sub(needed) else {
-            let message =
-                format!("'max_message_bytes' is {}, but must be above {needed}", self.response_bytes_max());
+        let Some(bytes_max) = self.0.checked_sub(needed) else {
+            let message = format!("'max_message_bytes' is {}, but must be above {needed}", self.0);
             return Err(BrokerError::invalid_request(message));
         };
         Ok(PageOptions { records_max, bytes_max, survey: Survey::UntilFull, judge: None })
@@ -180,7 +183,7 @@ impl MessageLimit {
         let mut bytes = response_bytes();
         let fits = |error: &v1::ErrorDetail| {
             bytes += error.encoded_len() + FIELD_BYTES;
-            bytes <= self.response_bytes_max()
+            bytes <= self.0
         };
         lasting.into_iter().chain(transient).map(detail).take_while(fits).collect()
     }

@@ -14,9 +14,9 @@ use highwater_proto::v1;
 use highwater_types::{Offset, TimestampMs};
 use prost::Message as _;
 
-use crate::calls::read::Page;
-use crate::calls::read::page::PAGE_BYTES;
-use crate::convert::record_format::detach;
+use crate::read::Page;
+use crate::read::page::PAGE_BYTES;
+use highwater_gateway::convert::record_format::detach;
 
 /// This many late records in a row keep their place. The oldest records of a window only show which ones are late,
 /// and are read again with the next window.

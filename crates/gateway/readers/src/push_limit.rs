@@ -9,9 +9,9 @@ use highwater_broker::BrokerError;
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset, PartitionIndex, limits};
 
-use crate::MessageLimit;
-use crate::convert::bytes_or;
-use crate::convert::record_format::size_bytes;
+use highwater_gateway::MessageLimit;
+use highwater_gateway::convert::bytes_or;
+use highwater_gateway::convert::record_format::size_bytes;
 
 /// Time that the other partitions get before a record is sent that may break the stream.
 pub const POSTPONED_FOR: Duration = Duration::from_secs(1);

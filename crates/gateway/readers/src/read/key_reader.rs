@@ -15,9 +15,10 @@ use super::lost_records::epoch_or_0;
 use super::page::Offer;
 use super::page_reader::{FETCH_BYTES_MAX, SEARCH_TIME};
 use super::{PAGE_RECORDS_MAX, Page, PageOptions, Position, Topic, wait_time};
-use crate::convert::record_format::{size_bytes, structured};
-use crate::forward::{CallKind, PooledClient, await_response, deadline_after, missing_result};
-use crate::{Session, convert, to};
+use crate::ReadSession;
+use highwater_gateway::convert::record_format::{size_bytes, structured};
+use highwater_gateway::forward::{CallKind, PooledClient, await_response, deadline_after, missing_result};
+use highwater_gateway::{convert, to};
 
 /// The position of a reader that begins wherever the log does. It saves asking the leader for that offset.
 pub(super) const AT_LOG_START: i64 = -1;
@@ -35,11 +36,11 @@ pub struct KeyFilter {
     pub only_latest: bool,
 }
 
-impl Session {
+impl ReadSession {
     /// Reads a key for the sender of another node.
     pub fn read_key(&self, request: ReadKeyRequest) -> BoxFuture<'_, Result<ReadKeyResponse, BrokerError>> {
         Box::pin(async move {
-            self.rights.require(to::Consume, &request.topic)?;
+            self.rights().require(to::Consume, &request.topic)?;
             read_here(&self.broker, request).await
         })
     }
@@ -58,14 +59,14 @@ impl KeyFilter {
     /// Returns the page at a position, and moves the position behind it. Cancel-safe.
     pub(super) async fn next_page(
         &self,
-        session: &Session,
+        session: &ReadSession,
         topic: &Topic,
         at: &mut Position,
         knows_value: bool,
         options: &PageOptions,
         wait: Duration,
     ) -> Result<Page, BrokerError> {
-        session.rights.require(to::Consume, &topic.name)?;
+        session.rights().require(to::Consume, &topic.name)?;
         let mut meter = session.meter(Transfer::Consume);
         meter.ready().await;
         let request = ReadKeyRequest {
@@ -91,7 +92,7 @@ impl KeyFilter {
         let data = data.ok_or_else(missing_result)?;
         meter.count(usize::try_from(examined_bytes).unwrap_or(usize::MAX));
         // The client might have lost access while the leader was waiting for records.
-        session.rights.require(to::Consume, &topic.name)?;
+        session.rights().require(to::Consume, &topic.name)?;
 
         let mut page = Page { _memory: Some(session.outbound().count(size_bytes(&data))), ..Page::default() };
         let left_at = fill(&mut page, &topic.name, at.partition, data.records, options).await;
@@ -143,7 +144,7 @@ async fn fill(
 }
 
 async fn read_at(
-    session: &Session,
+    session: &ReadSession,
     leader: Option<&LeaderHint>,
     request: ReadKeyRequest,
 ) -> Result<ReadKeyResponse, BrokerError> {

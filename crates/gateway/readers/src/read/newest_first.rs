@@ -26,17 +26,18 @@ use super::lost_records::{Reliance, epoch_or_0};
 use super::page_reader::{SEARCH_TIME, outcome};
 use super::topic_reader::{check_size, find_again};
 use super::{Page, PageOptions, Topic, TopicReader};
-use crate::calls::fetch::fetch_from;
-use crate::calls::start_offset::place;
-use crate::forward::missing_result;
-use crate::{Session, to};
+use crate::ReadSession;
+use crate::start_offset::place;
+use highwater_gateway::calls::fetch::fetch_from;
+use highwater_gateway::forward::missing_result;
+use highwater_gateway::to;
 
 /// Hides the time of a round trip to a leader. Each of the fetches can take a megabyte.
 const FETCHES_AT_ONCE: usize = 8;
 
 /// Reads a topic backward, page by page, with the rights and the quota of a session.
 pub struct NewestFirstReader {
-    session: Session,
+    session: ReadSession,
     topic: Topic,
     places: Vec<Place>,
     leader_epochs: Epochs,
@@ -57,7 +58,7 @@ struct Fetched {
 
 impl NewestFirstReader {
     /// Reads the records before the position of a forward reader.
-    pub fn before(session: &Session, forward: &TopicReader) -> Self {
+    pub fn before(session: &ReadSession, forward: &TopicReader) -> Self {
         let place =
             |partition, offset| Place { time_max: TimestampMs(i64::MAX), end: Offset(offset), partition };
         let places = forward.positions().iter().map(|at| place(at.partition, at.offset));
@@ -67,7 +68,7 @@ impl NewestFirstReader {
 
     /// Continues at the [`NewestFirstReader::cursor`] of an earlier reader, from any node.
     pub fn resume<'a>(
-        session: &'a Session,
+        session: &'a ReadSession,
         name: &'a str,
         cursor: &'a str,
     ) -> BoxFuture<'a, Result<Self, BrokerError>> {
@@ -98,7 +99,7 @@ impl NewestFirstReader {
         })
     }
 
-    fn new(session: &Session, topic: Topic, mut places: Vec<Place>, leader_epochs: Epochs) -> Self {
+    fn new(session: &ReadSession, topic: Topic, mut places: Vec<Place>, leader_epochs: Epochs) -> Self {
         // A client can name a partition twice.
         places.sort_by_key(|place| place.partition);
         places.dedup_by_key(|place| place.partition);
@@ -114,7 +115,7 @@ impl NewestFirstReader {
             let leader_epochs = self.find_bounds(&mut merge, &mut page).await?;
             self.fill(&mut merge, options, &mut page).await;
             // The client might have lost access while the page was waiting for its quota.
-            self.session.rights.require(to::Consume, &self.topic.name)?;
+            self.session.rights().require(to::Consume, &self.topic.name)?;
             self.places = merge.finish(&self.topic.name, &mut page);
             self.leader_epochs.extend(leader_epochs);
             // The order keeps the steps between the times in the cursor small.

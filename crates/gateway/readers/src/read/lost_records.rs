@@ -21,8 +21,8 @@ use highwater_proto::v1::offset_result::Result as Lookup;
 use highwater_types::{ErrorCode, PartitionIndex};
 
 use super::Topic;
-use crate::Session;
-use crate::forward::missing_result;
+use crate::ReadSession;
+use highwater_gateway::forward::missing_result;
 
 const ADVICE: &str =
     "discard what you have made of them, and read again without the cursor or offset that you have";
@@ -63,7 +63,7 @@ impl Reliance {
     }
 }
 
-impl Session {
+impl ReadSession {
     /// Fails if a log has lost records that the reader relies on.
     pub(super) fn check_logs<'a>(
         &'a self,
@@ -95,7 +95,7 @@ impl Session {
         })
     }
 
-    /// Like [`Session::check_logs`], but also fails if a log cannot be checked.
+    /// Like [`ReadSession::check_logs`], but also fails if a log cannot be checked.
     pub(crate) async fn require_logs(
         &self,
         topic: &Topic,

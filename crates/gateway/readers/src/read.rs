@@ -20,22 +20,24 @@ use prost::Message as _;
 use tokio::time::{Instant, sleep};
 
 pub use self::key_reader::KeyFilter;
-pub(super) use self::lost_records::{Reliance, epoch_or_0};
+pub(crate) use self::lost_records::{Reliance, epoch_or_0};
 pub use self::newest_first::NewestFirstReader;
+pub(crate) use self::page::PageLimit;
 pub use self::page::{Judge, Page, PageOptions, Survey};
-pub(super) use self::page_reader::{PageReader, Position, Topic};
+pub(crate) use self::page_reader::{PageReader, Position, Topic};
 pub use self::topic_reader::{Start, TopicReader};
-use super::added_partitions::only_partition_of;
-use super::subscribe::position;
-use crate::{MessageLimit, Session, to};
+use crate::ReadSession;
+use crate::subscribe::position;
+use highwater_gateway::calls::added_partitions::only_partition_of;
+use highwater_gateway::to;
 
 /// Most records in a page.
 pub const PAGE_RECORDS_MAX: u32 = 10_000;
-pub(super) const PAGE_RECORDS_DEFAULT: u32 = 500;
+pub(crate) const PAGE_RECORDS_DEFAULT: u32 = 500;
 /// Proxies usually give up on a silent request after a minute.
 const WAIT_MS_MAX: u32 = 60_000;
 /// Outlasts an election. gRPC's own retry policy gives up sooner.
-pub(super) const ELECTION_PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const ELECTION_PATIENCE: Duration = Duration::from_secs(5);
 /// Shortest and longest pause before a retry. New records of healthy partitions wait this long too.
 const RETRY: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
 /// Most that a cursor takes without its partitions.
@@ -43,11 +45,11 @@ const CURSOR_BYTES: usize = 128;
 /// Most that a partition takes in the cursor and in `next_offsets`.
 const POSITION_BYTES: usize = 48;
 
-impl Session {
+impl ReadSession {
     /// Reads a page of a topic. The caller must count the response toward the outbound budget. Cancel-safe.
     pub fn read(&self, request: v1::ReadRequest) -> BoxFuture<'_, Result<v1::ReadResponse, BrokerError>> {
         Box::pin(async move {
-            self.rights.require(to::Consume, &request.topic)?;
+            self.rights().require(to::Consume, &request.topic)?;
             let waits_until = Instant::now() + wait_time(request.wait_ms)?;
             let (mut reader, mut backoff, mut gives_up_at) = (None, self.read_backoff(), None);
             loop {
@@ -56,7 +58,7 @@ impl Session {
                     outcome => return outcome,
                 };
                 // An expired login looks transient too, but needs a new request.
-                self.rights.check_login()?;
+                self.rights().check_login()?;
                 let now = Instant::now();
                 if now >= *gives_up_at.get_or_insert(waits_until.max(now + ELECTION_PATIENCE)) {
                     return Err(error);
@@ -78,7 +80,7 @@ impl Session {
             None => self.open_reader(request).await?,
         };
         let reader = kept.insert(reader);
-        let limit = MessageLimit::of(request.max_message_bytes);
+        let limit = PageLimit::of(request.max_message_bytes);
         // In base64, a key takes a third more.
         let key_bytes = reader.key().map_or(0, |filter| 2 * filter.key.len());
         let other_bytes = CURSOR_BYTES + key_bytes + reader.positions().len() * POSITION_BYTES;
@@ -129,17 +131,17 @@ impl Session {
         TopicReader::start(self, &request.topic, partitions, start).await
     }
 
-    pub(super) fn read_backoff(&self) -> Backoff {
+    pub(crate) fn read_backoff(&self) -> Backoff {
         Backoff::new(RETRY.0, RETRY.1, Arc::clone(self.broker.random()))
     }
 }
 
 /// Returns whether waiting can end an error. A quarantined replica is repaired if there is another one.
-pub(super) fn may_pass(error: &BrokerError) -> bool {
+pub(crate) fn may_pass(error: &BrokerError) -> bool {
     error.code.is_retriable() || error.code == ErrorCode::Quarantined
 }
 
-pub(super) fn wait_time(wait_ms: u32) -> Result<Duration, BrokerError> {
+pub(crate) fn wait_time(wait_ms: u32) -> Result<Duration, BrokerError> {
     Ok(Duration::from_millis(at_most("wait_ms", wait_ms, WAIT_MS_MAX)?.into()))
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
 
-use crate::Session;
+use highwater_gateway::Session;
 
 /// A stream can have thousands of partitions with the same problem.
 const LOGGED_MAX: usize = 16;
@@ -29,16 +29,13 @@ pub fn no_credit() -> v1::StreamWarning {
     v1::StreamWarning { code: "NO_CREDIT".to_owned(), message: message.to_owned(), ..Default::default() }
 }
 
-impl Session {
-    /// Returns a warning if a topic does not exist, and the client may know that.
-    pub fn missing_topic_warning(&self, topic: &str) -> Option<v1::StreamWarning> {
-        let is_missing =
-            self.broker.cluster().partition_count(topic).is_none() && self.rights.lists_topic(topic);
-        is_missing.then(|| v1::StreamWarning {
-            code: ErrorCode::UnknownTopicOrPartition.name().to_owned(),
-            message: format!("topic {topic} does not exist yet: check its name, or create it"),
-            topic: topic.to_owned(),
-            ..Default::default()
-        })
-    }
+/// Returns a warning if a topic does not exist, and the client may know that.
+pub fn missing_topic_warning(session: &Session, topic: &str) -> Option<v1::StreamWarning> {
+    let is_missing = session.cluster().partition_count(topic).is_none() && session.rights().lists_topic(topic);
+    is_missing.then(|| v1::StreamWarning {
+        code: ErrorCode::UnknownTopicOrPartition.name().to_owned(),
+        message: format!("topic {topic} does not exist yet: check its name, or create it"),
+        topic: topic.to_owned(),
+        ..Default::default()
+    })
 }

@@ -13,11 +13,14 @@ use highwater_types::{ErrorCode, PartitionIndex, TopicId, limits};
 use tokio::time::{sleep, timeout};
 
 use super::{ELECTION_PATIENCE, Topic};
-use crate::calls::list_offsets::list_offsets;
-use crate::calls::start_offset::{QUERIES_PER_PARTITION_MAX, queries};
-use crate::convert::broker_error::from_detail;
-use crate::forward::{CallKind, Forwarding, LeaderPart, missing_result, split_by_leader, timed_out};
-use crate::{Session, convert};
+use crate::ReadSession;
+use crate::start_offset::{QUERIES_PER_PARTITION_MAX, queries};
+use highwater_gateway::calls::list_offsets::list_offsets;
+use highwater_gateway::convert;
+use highwater_gateway::convert::broker_error::from_detail;
+use highwater_gateway::forward::{
+    CallKind, Forwarding, LeaderPart, missing_result, split_by_leader, timed_out,
+};
 
 /// Time until the first look at whether a silent node still leads, and between later ones.
 const LEADER_CHECKS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(500));
@@ -25,7 +28,7 @@ const LEADER_CHECKS: (Duration, Duration) = (Duration::from_millis(100), Duratio
 /// The answers to the queries for one partition.
 type Bounds = Result<Vec<v1::OffsetResult>, BrokerError>;
 
-impl Session {
+impl ReadSession {
     /// Finds a topic. Another node may have created or extended it a moment ago, so this node first refreshes its
     /// metadata unless the topic has the expected id and partition. It can still have neither.
     pub(crate) async fn topic_to_read(
@@ -86,7 +89,7 @@ impl Session {
         let first = queries[0].partition;
         let request = v1::ListOffsetsRequest { topic: topic.name.clone(), topic_id: topic.id.clone(), queries };
         let asked = request.queries.len();
-        let call = list_offsets(&self.broker, &self.forwarding, self.origin, request);
+        let call = list_offsets(&self.broker, &self.forwarding, self.origin(), request);
         Box::pin(async move {
             match self.while_leading(leader.as_ref(), topic, first, call).await {
                 Ok(listed) if listed.results.len() == asked => {
@@ -99,7 +102,7 @@ impl Session {
 
     /// Returns `None` for this node, and if no leader is known.
     pub(super) fn leader_to_read(&self, topic: &Topic, partition: u32) -> Option<LeaderHint> {
-        Forwarding::target(&self.broker, self.origin, &topic.name, partition)
+        Forwarding::target(&self.broker, self.origin(), &topic.name, partition)
     }
 
     /// Waits for a call as long as its node is reachable and leads the partition.

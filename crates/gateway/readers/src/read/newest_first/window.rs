@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use highwater_types::Offset;
 
-use crate::calls::read::PageOptions;
-use crate::calls::read::page_reader::{FETCH_BYTES_MAX, RECORD_BYTES_DEFAULT};
+use crate::read::PageOptions;
+use crate::read::page_reader::{FETCH_BYTES_MAX, RECORD_BYTES_DEFAULT};
 
 /// The first window has a partition's share of the page, but enough records to tell which of them are late.
 const FIRST_WIDTH_MIN: usize = 12;
@@ -64,7 +64,7 @@ fn with_margin(bytes: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::calls::read::Survey;
+    use crate::read::Survey;
 
     /// Reads a log back to its start. It has records of one size in `dense`, and a gap from there to `end`. Returns the
     /// number of fetches.

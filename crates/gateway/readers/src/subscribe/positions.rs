@@ -12,7 +12,7 @@ use highwater_proto::v1;
 use highwater_types::{Gather as _, Offset};
 use tokio::time::{Instant, sleep_until};
 
-use crate::calls::read::{Reliance, epoch_or_0};
+use crate::read::{Reliance, epoch_or_0};
 
 /// A paused leader cannot report its successor, so the subscription has to look for it.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(250);

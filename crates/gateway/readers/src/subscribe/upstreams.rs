@@ -21,8 +21,8 @@ use tokio::time::timeout_at;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use crate::convert::broker_error::detail;
-use crate::forward::{
+use highwater_gateway::convert::broker_error::detail;
+use highwater_gateway::forward::{
     CallKind, CallSlot, Forwarding, PooledClient, await_response, call_error, deadline_after,
 };
 

@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep};
 
 use super::member::Member;
 use super::token::{Owned, Token};
-use crate::calls::read::{Page, PageOptions, PageReader, Position, may_pass};
-use crate::calls::start_offset::{StartOffset, place};
-use crate::convert;
+use crate::read::{Page, PageOptions, PageReader, Position, may_pass};
+use crate::start_offset::{StartOffset, place};
+use highwater_gateway::convert;
 
 /// The partitions of a member during one `Poll`.
 pub(super) struct OwnedPartitions<'a> {
