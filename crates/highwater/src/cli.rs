@@ -2,6 +2,7 @@
 //! arguments.
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use highwater_admin_cli::commands as admin;
 use highwater_cli::args::GlobalArgs;
 use highwater_cli::commands::{bench, consume, produce};
 use highwater_cli::examples;
@@ -81,54 +82,54 @@ pub(crate) enum Command {
     Console,
     /// Create, list, describe, change and delete topics
     #[command(subcommand)]
-    Topic(commands::topic::TopicCommand),
+    Topic(admin::topic::TopicCommand),
     /// Show the cluster's health, or create a new cluster
     #[command(subcommand)]
     Cluster(commands::cluster::ClusterCommand),
     /// List and describe nodes, put them into maintenance mode, and drain or remove them
     #[command(subcommand)]
-    Node(commands::node::NodeCommand),
+    Node(admin::node::NodeCommand),
     /// Describe a partition, or transfer its leadership
     #[command(subcommand)]
-    Partition(commands::partition::PartitionCommand),
+    Partition(admin::partition::PartitionCommand),
     /// Move replicas between nodes
     #[command(subcommand)]
-    Reassign(commands::reassign::ReassignCommand),
+    Reassign(admin::reassign::ReassignCommand),
     /// Create, list and delete users with passwords
     #[command(subcommand)]
-    User(commands::user::UserCommand),
+    User(admin::user::UserCommand),
     /// List and change access rules: who may do what
     #[command(subcommand)]
-    Acl(commands::acl::AclCommand),
+    Acl(admin::acl::AclCommand),
     /// List and change quotas: how many bytes per second clients may produce and consume
     #[command(subcommand)]
-    Quota(commands::quota::QuotaCommand),
+    Quota(admin::quota::QuotaCommand),
     /// Make topics, queues, users, access rules and quotas what files say. A bad file changes nothing
-    Apply(commands::apply::ApplyArgs),
+    Apply(admin::apply::ApplyArgs),
     /// Show what `apply` would change. Exits with status 3 if there is anything
-    Diff(commands::apply::DiffArgs),
+    Diff(admin::apply::DiffArgs),
     /// Print the cluster's topics, queues, users, access rules and quotas as a file for `apply`
     Export,
     /// List and describe consumer groups, show their lag, and reset or delete their offsets
     #[command(subcommand)]
-    Group(commands::group::GroupCommand),
+    Group(admin::group::GroupCommand),
     /// Take, list and check restore points, and restore a lost cluster
     #[command(subcommand)]
-    Backup(commands::backup::BackupCommand),
+    Backup(admin::backup::BackupCommand),
     /// Find the transactions that hold readers back, and abort them
     #[command(subcommand)]
-    Transaction(commands::transaction::TransactionCommand),
+    Transaction(admin::transaction::TransactionCommand),
     /// Create work queues, put and take messages, and show who holds them and why they failed
-    Queue(commands::queue::QueueArgs),
+    Queue(admin::queue::QueueArgs),
     /// Move in from RabbitMQ, and manage virtual hosts with their users, permissions and policies
     #[command(subcommand)]
-    Rabbitmq(commands::rabbitmq::RabbitmqCommand),
+    Rabbitmq(admin::rabbitmq::RabbitmqCommand),
     /// Move topics from Apache Kafka, with their offsets, settings, groups and rules
     #[command(subcommand)]
-    Kafka(commands::kafka::KafkaCommand),
+    Kafka(admin::kafka::KafkaCommand),
     /// Register, check and delete the schemas of records, and copy them from or to another registry
     #[command(subcommand)]
-    Schema(commands::schema::SchemaCommand),
+    Schema(admin::schema::SchemaCommand),
     /// Send records from files or stdin to a topic
     Produce(produce::ProduceArgs),
     /// Print records from a topic

@@ -1,31 +1,19 @@
 //! Dispatches commands to their modules.
 
-pub(crate) mod acl;
-pub(crate) mod apply;
-pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod completions;
-mod console;
 pub(crate) mod dev;
-pub(crate) mod group;
 pub(crate) mod health;
 pub(crate) mod inspect;
-pub(crate) mod kafka;
-pub(crate) mod node;
-pub(crate) mod partition;
-pub(crate) mod queue;
-pub(crate) mod quota;
-pub(crate) mod rabbitmq;
-pub(crate) mod reassign;
 pub(crate) mod recover;
 mod run_node;
-pub(crate) mod schema;
 pub(crate) mod serve;
-pub(crate) mod topic;
 pub(crate) mod tour;
-pub(crate) mod transaction;
-pub(crate) mod user;
 
+use highwater_admin_cli::commands::{
+    acl, apply, backup, console, group, kafka, node, partition, queue, quota, rabbitmq, reassign, schema,
+    topic, transaction, user,
+};
 use highwater_cli::args::{GlobalArgs, OutputFormat};
 use highwater_cli::commands::{bench, consume, produce};
 use highwater_cli::error::CliError;

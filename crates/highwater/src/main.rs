@@ -6,14 +6,9 @@
 
 mod cli;
 mod commands;
-mod confirm;
-mod delete_by_name;
 #[cfg(test)]
 mod released;
-mod secret_option;
 mod settings;
-mod views;
-mod wait;
 
 use std::io::{self, Write as _};
 use std::process::ExitCode;

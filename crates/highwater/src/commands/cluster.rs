@@ -1,15 +1,11 @@
 //! `highwater cluster`: shows the cluster's health, id, nodes and settings, creates new clusters, and manages
 //! their certificates.
 
-mod describe;
 pub(crate) mod init;
-mod may_upgrade;
 pub(crate) mod prepare;
-mod revoke_certificates;
-mod settings;
-mod status;
 
 use clap::Subcommand;
+use highwater_admin_cli::commands::cluster::{describe, may_upgrade, revoke_certificates, settings, status};
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_client::{Client, ClientConfig};

@@ -19,7 +19,7 @@ use serde_json::json;
 
 use self::report::Report;
 use self::stopped_node::StoppedNode;
-use crate::confirm::confirm_by_word;
+use highwater_admin_cli::confirm::confirm_by_word;
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("what").required(true))]

@@ -17,9 +17,9 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use self::renew_certificates::renew_certificates;
 use super::SLOW_BUILD_WARNING;
-use super::apply::ApplyAtStart;
 use super::run_node::{self, Notices, StopOn};
 use crate::settings::{EffectiveSetting, EffectiveSettings, Flags, Origin, describe_problems, example_file};
+use highwater_admin_cli::commands::apply::ApplyAtStart;
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(

@@ -118,7 +118,7 @@ fn released_fields_are_printed_with_values_of_the_same_type() {
     ));
     // The examples cover output that a single node cannot produce, such as moves. The `views` tests keep them
     // up to date.
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/views/scenarios");
+    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/admin-cli/src/views/scenarios");
     for file in std::fs::read_dir(examples).expect("the examples").map(|file| file.expect("a file").path()) {
         if file.extension().is_some_and(|end| end == "json") {
             let name = file.file_stem().expect("a name").display().to_string();

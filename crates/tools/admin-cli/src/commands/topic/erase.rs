@@ -1,0 +1,129 @@
+//! `highwater topic erase`: deletes keys in whichever partitions they are, and erases their values from the disks.
+//!
+//! Aborted records need no tombstone, because compaction removes all of them.
+
+use std::time::Duration;
+
+use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::commands::delete_keys::{KeyArgs, Keys, delete_keys};
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{counted, print_json, print_text, say};
+use highwater_client::{Admin, Client, Offset, PartitionIndex, v1};
+use serde_json::json;
+
+use super::compact::Compaction;
+use super::remaining_copies::{self, RemainingCopy};
+use crate::wait::{PollResult, Wait};
+
+#[derive(Debug, Args)]
+#[command(after_help = examples!(
+    "highwater topic erase users ada alan",
+    "highwater topic erase users --file keys.txt              # each line is a key",
+))]
+pub struct EraseArgs {
+    /// Name of a compacted topic
+    name: String,
+    #[command(flatten)]
+    keys: KeyArgs,
+    /// Give up after this time, such as 90s or 5m [default: no limit]
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    timeout: Option<Duration>,
+}
+
+pub(super) async fn run(args: EraseArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+    let (admin, name) = (client.admin(), &args.name);
+    let keys = args.keys.read()?;
+    let hint = "run the command again with the same keys".to_owned();
+    let wait = Wait::within(args.timeout, format!("the keys are not erased from {name}"), hint);
+    wait.call(async { check_settings(&admin.describe_topic(name, false).await?) }).await?;
+
+    let mut found = Keys::new();
+    for partition in describe_when_stable(&admin, name, &wait).await?.partitions {
+        let (index, end) = (PartitionIndex(partition.partition), high_watermark(&partition));
+        found.extend(wait.call(delete_keys(client, name, index, end, &keys)).await?);
+    }
+    // A transaction that has begun meanwhile would keep compaction from reaching the tombstones.
+    let topic = describe_when_stable(&admin, name, &wait).await?;
+    let mut copies = wait
+        .until(async || Ok(PollResult::Done(remaining_copies::below_log_start(&admin, &topic).await?)))
+        .await?;
+    let compaction = Compaction::start(&admin, &topic, &wait).await?;
+    let absent = compaction.until_erased(&admin, &wait).await?;
+    copies.extend(RemainingCopy::protected(compaction.protected_records));
+    copies.extend(wait.call(async { Ok(remaining_copies::elsewhere(&admin, &topic, &absent).await) }).await?);
+
+    if let missing @ 1.. = keys.len() - found.len() {
+        say(&format!(
+            "note: {} had no current value: deleted before, never committed, or spelled differently",
+            counted(missing as u64, "key")
+        ));
+    }
+    copies.iter().for_each(RemainingCopy::say);
+    match format {
+        OutputFormat::Json => print_json(&json!({
+            "name": name,
+            "keys": keys.len(),
+            "found_keys": found.len(),
+            "remaining_copies": copies,
+        })),
+        OutputFormat::Table => {
+            print_text(&format!("erased the values of {} from {name}\n", counted(found.len() as u64, "key")))
+        }
+    }
+}
+
+/// Refuses before the first tombstone is written, if compaction would leave the values readable.
+fn check_settings(topic: &v1::TopicDescription) -> Result<(), CliError> {
+    for config in &topic.configs {
+        let reason = match config.name.as_str() {
+            "cleanup.policy" if !config.value.contains("compact") => {
+                "keys can be erased only if the topic's cleanup.policy contains 'compact'; for other topics, see \
+                 `highwater topic delete-records`"
+            }
+            "min.compaction.lag.ms" if config.value != "0" => {
+                "the topic's min.compaction.lag.ms would keep the values, so nothing was changed; set it to 0 with \
+                 `highwater topic alter` while you erase"
+            }
+            _ => continue,
+        };
+        return Err(CliError::Options { reason });
+    }
+    Ok(())
+}
+
+/// Describes the topic, and waits until the transactions that are open in it now have ended. Later ones do not matter.
+async fn describe_when_stable(
+    admin: &Admin,
+    name: &str,
+    wait: &Wait,
+) -> Result<v1::TopicDescription, CliError> {
+    let describe = async || {
+        let topic = admin.describe_topic(name, true).await?;
+        let unavailable = topic.partitions.iter().position(|partition| partition.offsets.is_none());
+        Ok(match unavailable {
+            Some(index) => PollResult::Pending(format!("{name}-{index} is not available")),
+            None => PollResult::Done(topic),
+        })
+    };
+    let topic = wait.until(describe).await?;
+    let indexes: Vec<_> =
+        topic.partitions.iter().map(|partition| PartitionIndex(partition.partition)).collect();
+    let poll = async || {
+        let stable_ends = admin.offsets(name, &indexes, v1::OffsetPlace::Latest).await?;
+        let mut ends = topic.partitions.iter().map(high_watermark).zip(stable_ends);
+        Ok(match ends.position(|(end, stable_end)| stable_end.unwrap_or_default() < end) {
+            Some(index) => PollResult::Pending(format!(
+                "waiting for an open transaction in {name}-{index}; see `highwater transaction list` and `abort`"
+            )),
+            None => PollResult::Done(()),
+        })
+    };
+    wait.until(poll).await?;
+    Ok(topic)
+}
+
+fn high_watermark(partition: &v1::PartitionDescription) -> Offset {
+    Offset(partition.offsets.unwrap_or_default().high_watermark)
+}
