@@ -12,5 +12,6 @@ pub mod commands;
 pub mod confirm;
 mod delete_by_name;
 mod secret_option;
+mod standby;
 mod views;
 mod wait;

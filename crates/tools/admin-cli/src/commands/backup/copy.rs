@@ -10,9 +10,9 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{bytes, print_json, print_text, say};
 use highwater_server::StorageUrl;
-use highwater_standby::{BucketCopy, CopyError, Round};
 use serde_json::json;
 
+use crate::standby::{BucketCopy, CopyError, Round};
 /// Adds to the age of the copy. Each round lists the source's points.
 const PAUSE: Duration = Duration::from_secs(2);
 

@@ -4,8 +4,7 @@ use highwater_archive::ArchiveError;
 use highwater_types::ClusterId;
 
 #[derive(Debug, thiserror::Error)]
-#[expect(missing_docs, reason = "each message describes its variant and fields")]
-pub enum CopyError {
+pub(crate) enum CopyError {
     #[error(transparent)]
     Bucket(#[from] ArchiveError),
     #[error(

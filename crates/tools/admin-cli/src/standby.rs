@@ -7,5 +7,5 @@ mod bucket_copy;
 mod error;
 mod kept_points;
 
-pub use bucket_copy::{BucketCopy, Round};
-pub use error::CopyError;
+pub(crate) use bucket_copy::{BucketCopy, Round};
+pub(crate) use error::CopyError;

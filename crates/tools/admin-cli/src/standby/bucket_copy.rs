@@ -14,7 +14,7 @@ use highwater_archive::{
 use highwater_types::{ClusterId, RestorePointId, Stamp};
 use tokio::time::Instant;
 
-use crate::{CopyError, kept_points};
+use super::{CopyError, kept_points};
 
 /// Each transfer has one object of up to 64 MiB in memory.
 const CONCURRENT_TRANSFERS: usize = 4;
@@ -24,7 +24,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(10 * 60);
 const NO_FOLDER: ClusterId = ClusterId(uuid::Uuid::nil());
 
 /// The copy from one bucket to another. Only one may write to a bucket at a time.
-pub struct BucketCopy {
+pub(crate) struct BucketCopy {
     source: Arc<Archive>,
     target: Arc<dyn Bucket>,
     keep: Duration,
@@ -37,18 +37,18 @@ pub struct BucketCopy {
 
 /// What one round has done.
 #[derive(Debug, Default)]
-pub struct Round {
+pub(crate) struct Round {
     /// The newest point of each cluster. The copy has them now.
-    pub points: Vec<RestorePointId>,
+    pub(crate) points: Vec<RestorePointId>,
     /// Size of the uploads.
-    pub copied_bytes: u64,
+    pub(crate) copied_bytes: u64,
     /// Set if a sweep has deleted nothing, because this cluster uses the second bucket (S4).
-    pub claimed_by: Option<ClusterId>,
+    pub(crate) claimed_by: Option<ClusterId>,
 }
 
 impl BucketCopy {
     /// Sends no request. `keep` is how far back the copy's points reach.
-    pub fn new(source: &Arc<dyn Bucket>, target: Arc<dyn Bucket>, keep: Duration) -> Self {
+    pub(crate) fn new(source: &Arc<dyn Bucket>, target: Arc<dyn Bucket>, keep: Duration) -> Self {
         Self {
             source: Archive::of_command(source, NO_FOLDER),
             target,
@@ -63,7 +63,7 @@ impl BucketCopy {
     ///
     /// # Errors
     /// Returns the first error, after it has tried all clusters.
-    pub async fn round(&mut self) -> Result<Round, CopyError> {
+    pub(crate) async fn round(&mut self) -> Result<Round, CopyError> {
         let (mut round, mut failure) = (Round::default(), None);
         for cluster in self.source.clusters().await? {
             if let Err(error) = self.copy_newest(cluster, &mut round).await {
