@@ -5,13 +5,14 @@ use std::fs;
 use highwater_house::{code_only, files_with_extension, outside_unit_tests, root};
 
 /// Storage, consensus and the replicated state machines. A wrong state in one of them can lose records.
-const CRATES: [&str; 9] = [
+const CRATES: [&str; 10] = [
     "log/storage",
     "log/consensus",
     "log/partition",
     "cluster/controller",
     "groups/consumer-groups",
     "groups/group-coordinator",
+    "groups/group-member",
     "services/registry",
     "cluster/routing",
     "groups/transactions",

@@ -17,6 +17,28 @@ fn is_layer(member: &Member) -> bool {
     member.manifest_path.starts_with(root().join("crates"))
 }
 
+/// The folders of `crates/`, from the top.
+const FOLDERS: [&str; 12] = [
+    "highwater",
+    "tools",
+    "server",
+    "client",
+    "front-ends",
+    "services",
+    "gateway",
+    "cluster",
+    "groups",
+    "log",
+    "formats",
+    "base",
+];
+
+/// Returns the position of a crate's folder in [`FOLDERS`].
+fn depth(member: &Member) -> usize {
+    let is_in = |folder: &&str| member.manifest_path.starts_with(root().join("crates").join(folder));
+    FOLDERS.iter().position(is_in).unwrap_or_else(|| panic!("{} is in no known folder", member.name))
+}
+
 fn read() -> (Workspace, Arrows) {
     let document =
         fs::read_to_string(root().join("docs/architecture.md")).expect("docs/architecture.md is there");
@@ -61,6 +83,20 @@ fn crates_depend_on_each_other_exactly_along_the_arrows() {
         }
     }
     assert!(wrong.is_empty(), "the crates and docs/architecture.md differ:\n  {}", wrong.join("\n  "));
+}
+
+#[test]
+fn a_folder_imports_only_the_folders_below_it() {
+    let (workspace, _) = read();
+    let layers: Vec<&Member> = workspace.packages.iter().filter(|member| is_layer(member)).collect();
+    let mut wrong = Vec::new();
+    for member in &layers {
+        let used = internal(&workspace, member, |kind| kind != DependencyKind::Dev);
+        let above =
+            layers.iter().filter(|other| used.contains(other.short_name()) && depth(other) < depth(member));
+        wrong.extend(above.map(|other| format!("{} -> {}", member.short_name(), other.short_name())));
+    }
+    assert!(wrong.is_empty(), "these lead upward in {FOLDERS:?}:\n  {}", wrong.join("\n  "));
 }
 
 #[test]

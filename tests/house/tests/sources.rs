@@ -286,8 +286,8 @@ fn a_node_builds_its_grpc_clients_and_services_in_one_way() {
 
 /// A crate is compiled on one core, and as a whole after each change. Comments and unit tests cost no room.
 #[test]
-fn no_crate_has_more_than_twenty_thousand_lines_of_code() {
-    const LINES_MAX: usize = 20_000;
+fn no_crate_has_more_than_eighteen_thousand_lines_of_code() {
+    const LINES_MAX: usize = 18_000;
     let mut lines: BTreeMap<PathBuf, usize> = BTreeMap::new();
     for (path, text) in sources() {
         if let Some(directory) = source_directory(&path) {
