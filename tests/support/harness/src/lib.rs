@@ -6,7 +6,8 @@
 //! | wait for a condition | [`until`]; [`eventually`] if checking it is async; [`wait_for`] without a runtime |
 //! | wait in a program, which returns errors | [`Wait`] |
 //! | limit a duration in real time | [`Stopwatch`], [`timeout_without_stalls`] |
-//! | run nodes as processes | [`Machines`], [`Process`], and [`run_to_end`] for a start that must be refused |
+//! | run nodes as processes | [`TestNode`], and [`Machines`] for a cluster |
+//! | run another program | [`Process`], and [`run_to_end`] for a command or a start that must be refused |
 //! | see their logs when a test fails | [`Folder`] |
 //! | run a node in the test's process, and see its log when the test fails | [`start_in_process`] |
 //! | choose a port before its listener starts | [`free_address`] |
@@ -28,6 +29,7 @@ mod process;
 mod requirements;
 mod seeding;
 mod stopwatch;
+mod test_node;
 mod waiting;
 
 pub use depth::is_quick;
@@ -40,6 +42,7 @@ pub use process::{Process, ProcessError, program, run_to_end};
 pub use requirements::{installed, kafka_jars, skip, skip_outside_ci};
 pub use seeding::{random_seed, seed, seeds};
 pub use stopwatch::{Stopwatch, timeout_without_stalls};
+pub use test_node::TestNode;
 pub use waiting::{
     PATIENCE, TimedOut, Wait, eventually, eventually_some, in_time, soon, until, until_in_no_time,
     until_within, wait_for, wait_for_some,

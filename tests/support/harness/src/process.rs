@@ -37,6 +37,9 @@ pub enum ProcessError {
         /// The system's error.
         source: io::Error,
     },
+    /// The node has not been started, or has ended.
+    #[error("the node is not running")]
+    NotRunning,
     /// The process exited too early.
     #[error("the process ended ({status}) before {what}; its log ends with:\n{log}")]
     Ended {
@@ -203,7 +206,7 @@ fn read(output: &Path) -> Vec<u8> {
     fs::read(output).unwrap_or_else(|error| panic!("{}: {error}", output.display()))
 }
 
-fn failed(doing: String) -> impl FnOnce(io::Error) -> ProcessError {
+pub(crate) fn failed(doing: String) -> impl FnOnce(io::Error) -> ProcessError {
     move |source| ProcessError::Io { doing, source }
 }
 
