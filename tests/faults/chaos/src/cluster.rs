@@ -4,15 +4,16 @@
 //! If a node exits unexpectedly, the run reports this and restarts the node after a delay, as a service
 //! manager would.
 
-use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use highwater_crash::TestError;
+use highwater_crash::binary::binary;
 use highwater_crash::faults::clock_jump::FakeClock;
 use highwater_crash::loop_disk::LoopDisk;
-use highwater_crash::node::{Launch, Node};
+use highwater_crash::node::Node;
+use highwater_harness::TestNode;
 use highwater_types::exit_code;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -186,11 +187,13 @@ impl Cluster {
     }
 
     /// Returns a second process with a node's id, on the same machine but with other ports and an empty data directory.
-    pub fn twin(&mut self, id: u8) -> Node {
+    ///
+    /// # Errors
+    /// Returns an error if the binary cannot be built.
+    pub fn twin(&mut self, id: u8) -> Result<Node, TestError> {
         let configuration = self.secrets.as_ref().map(|secrets| secrets.node_file(id));
         let beside = self.machine(id).disk.mounted_at().with_file_name("twin");
-        let mut twin = create_node(id, beside.clone(), configuration);
-        twin.set_log(beside.with_extension("log"));
+        let mut twin = create_node(id, beside, configuration)?;
         for (listener, port) in [
             ("GRPC", 7500),
             ("PEER", 7501),
@@ -204,7 +207,7 @@ impl Cluster {
                 format!("{}:{port}", Party::Node(id).address()),
             );
         }
-        twin
+        Ok(twin)
     }
 
     /// Returns the unexpected node exits since the previous call.
@@ -236,7 +239,7 @@ impl Machine {
     pub fn start(&mut self) -> Result<(), TestError> {
         self.is_supervised = true;
         self.ended_at = None;
-        if self.node.process_id().is_ok() { Ok(()) } else { self.node.spawn() }
+        if self.node.process_id().is_ok() { Ok(()) } else { Ok(self.node.spawn()?) }
     }
 
     /// Sets the clock's difference from the real time, such as `+1y`.
@@ -253,7 +256,7 @@ impl Machine {
     /// Returns an error if the process cannot be killed.
     pub fn kill(&mut self) -> Result<(), TestError> {
         self.is_supervised = false;
-        self.node.kill()
+        Ok(self.node.kill()?)
     }
 }
 
@@ -267,26 +270,23 @@ fn create_machine(
     let own = directory.join(format!("machine-{id}"));
     std::fs::create_dir_all(&own).map_err(TestError::io("creating a machine's directory"))?;
     let disk = LoopDisk::with_size(&own, disk_mib)?;
-    let mut node = create_node(id, disk.mounted_at().join("node"), configuration);
+    let mut node = create_node(id, disk.mounted_at().join("node"), configuration)?;
     node.set_log(directory.join(format!("node-{id}.log")));
     let clock = faketime.map(|library| FakeClock::install(&mut node, library, own.join("time"))).transpose()?;
     Ok(Machine { id, node, disk, clock, is_supervised: false, expected_ends: None, ended_at: None })
 }
 
-fn create_node(id: u8, data: PathBuf, configuration: Option<PathBuf>) -> Node {
-    let is_insecure = configuration.is_none();
-    let configuration = configuration.into_iter().flat_map(|file| [OsString::from("--config"), file.into()]);
-    let launch = Launch {
-        wrapper: Network::run_as(Party::Node(id)),
-        arguments: [OsString::from("serve")].into_iter().chain(configuration).collect(),
-        address: grpc(id),
-    };
-    let mut node = Node::with_launch(data, launch);
+fn create_node(id: u8, data: PathBuf, configuration: Option<PathBuf>) -> Result<Node, TestError> {
+    let mut node = TestNode::serve(binary()?);
+    if let Some(file) = &configuration {
+        node = node.option("--config", file);
+    }
+    node.set_wrapper(Network::run_as(Party::Node(id)));
     let voters: Vec<String> = NODES.iter().map(|id| format!("{id}@{}", grpc(*id))).collect();
     let others: Vec<String> = NODES.iter().filter(|other| **other != id).map(|id| grpc(*id)).collect();
     let settings = [
         ("NODE_ID", id.to_string()),
-        ("INSECURE", is_insecure.to_string()),
+        ("INSECURE", configuration.is_none().to_string()),
         ("LISTEN_GRPC", grpc(id)),
         ("LISTEN_KAFKA", kafka(id)),
         ("LISTEN_PEER", format!("{}:7401", Party::Node(id).address())),
@@ -302,8 +302,8 @@ fn create_node(id: u8, data: PathBuf, configuration: Option<PathBuf>) -> Node {
     for (name, value) in settings {
         node.set_environment(format!("HIGHWATER_{name}"), value);
     }
-    node.set_environment("HIGHWATER_DATA_DIR", node.data().to_owned());
-    node
+    node.set_environment("HIGHWATER_DATA_DIR", &data);
+    Ok(Node::run_by(node, data, grpc(id)))
 }
 
 pub(crate) fn grpc(id: u8) -> String {

@@ -36,7 +36,7 @@ pub struct Summary {
 /// Returns an error if a promise is broken.
 pub async fn killed_under_load(directory: &Path, kills: u32, seed: u64) -> Result<Summary, TestError> {
     let mut random = SmallRng::seed_from_u64(seed);
-    let mut node = Node::new(directory.join("node"));
+    let mut node = Node::new(directory.join("node"))?;
     let mut client = node.start().await?;
     topics::create_all(&client).await?;
     let producers = Producers::start(&node.address(), &topics::ALL, 0..PRODUCERS, seed)?;
@@ -75,7 +75,7 @@ pub async fn power_cut_under_load(
 ) -> Result<Summary, TestError> {
     let mut random = SmallRng::seed_from_u64(seed);
     let mut summary = Summary { crashes: cuts, ..Summary::default() };
-    let mut node = Node::new(disk.mounted_at().join("node"));
+    let mut node = Node::new(disk.mounted_at().join("node"))?;
     node.set_log(log.to_owned());
     let client = node.start().await?;
     topics::create_all(&client).await?;

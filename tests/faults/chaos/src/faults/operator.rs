@@ -40,7 +40,7 @@ pub(super) async fn believe_every_word(cluster: &mut Cluster, id: u8) -> Result<
 }
 
 async fn start_twin(cluster: &mut Cluster, id: u8) -> Result<(), TestError> {
-    let mut twin = cluster.twin(id);
+    let mut twin = cluster.twin(id)?;
     twin.spawn()?;
     let deadline = Instant::now() + STEP_TIMEOUT;
     let mut status = None;

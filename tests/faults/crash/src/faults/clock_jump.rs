@@ -118,7 +118,7 @@ async fn wait_for_retention(client: &Client, times: u32) -> Result<(), TestError
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn clock_jumps_under_load(directory: &Path, library: &str, seed: u64) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"));
+    let mut node = Node::new(directory.join("node"))?;
     let clock = FakeClock::install(&mut node, library, directory.join("time"))?;
     let client = node.start().await?;
     let any_time = ("message.timestamp.after.max.ms", "9223372036854775807");

@@ -74,7 +74,7 @@ pub async fn sync_fails_under_load(
     rounds: u32,
     seed: u64,
 ) -> Result<(), TestError> {
-    let mut node = Node::new(disk.mounted_at().join("node"));
+    let mut node = Node::new(disk.mounted_at().join("node"))?;
     node.set_log(log.to_owned());
     let client = node.start().await?;
     topics::create_all(&client).await?;

@@ -159,7 +159,7 @@ async fn change_metadata(client: &Client, round: u32) -> Result<(), TestError> {
 /// Returns an error if a promise is broken.
 pub async fn full_and_freed(disk: &LoopDisk, log: &Path, seed: u64) -> Result<(), TestError> {
     let mount = disk.mounted_at();
-    let mut node = Node::new(mount.join("node"));
+    let mut node = Node::new(mount.join("node"))?;
     node.set_log(log.to_owned());
     let client = node.start().await?;
     topics::create_all(&client).await?;
@@ -254,7 +254,7 @@ pub async fn killed_on_a_full_disk(
     seed: u64,
 ) -> Result<(), TestError> {
     let mount = disk.mounted_at();
-    let mut node = Node::new(mount.join("node"));
+    let mut node = Node::new(mount.join("node"))?;
     node.set_log(log.to_owned());
     let client = node.start().await?;
     topics::create_all(&client).await?;

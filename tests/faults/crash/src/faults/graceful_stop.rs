@@ -21,7 +21,7 @@ const INTERRUPTED: i32 = 130;
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn stopped_under_load(directory: &Path, rounds: u32, seed: u64) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"));
+    let mut node = Node::new(directory.join("node"))?;
     let client = node.start().await?;
     topics::create_all(&client).await?;
     let producers = Producers::start(&node.address(), &topics::ALL, 0..4, seed)?;
@@ -49,7 +49,7 @@ pub async fn stopped_under_load(directory: &Path, rounds: u32, seed: u64) -> Res
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn second_interrupt(directory: &Path, seed: u64) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"));
+    let mut node = Node::new(directory.join("node"))?;
     let client = node.start().await?;
     topics::create_all(&client).await?;
     let producers = Producers::start(&node.address(), &topics::ALL, 0..4, seed)?;

@@ -76,7 +76,7 @@ pub async fn created_restarted_and_deleted(
     idle: Duration,
 ) -> Result<Cost, TestError> {
     let mut cost = Cost::default();
-    let mut node = Node::new(directory.join("node"));
+    let mut node = Node::new(directory.join("node"))?;
     let client = node.start().await?;
     let configs = [("file.delete.delay.ms", "0")];
     cost.created_in = for_all(count, |number| create(&client, number, &configs)).await?;
@@ -126,7 +126,7 @@ pub async fn created_restarted_and_deleted(
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn with_few_open_files(directory: &Path, count: u32, files: u32) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"));
+    let mut node = Node::new(directory.join("node"))?;
     node.set_wrapper(["sh", "-c", &format!("ulimit -n {files} && exec \"$0\" \"$@\"")]);
     let client = node.start().await?;
     for_all(count, |number| create(&client, number, &[])).await?;

@@ -35,7 +35,7 @@ fn refused_on(data: &Path, parts: &[&str]) -> Result<(), TestError> {
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn second_process(directory: &Path) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"));
+    let mut node = Node::new(directory.join("node"))?;
     let client = node.start().await?;
     let process = format!("process {}", node.process_id()?);
     refused_on(node.data(), &["in use by", &process, "choose another directory"])?;
@@ -66,7 +66,7 @@ pub async fn unusable_directory(directory: &Path) -> Result<(), TestError> {
     let names: Vec<_> = fs::read_dir(&foreign).map_err(TestError::io("listing"))?.collect();
     check(names.len() == 1, || format!("the directory of another program was changed: {names:?}"))?;
 
-    let mut node = Node::new(directory.join("node"));
+    let mut node = Node::new(directory.join("node"))?;
     node.start().await?;
     check_exit(node.stop().await?, 0, &node.log_tail())?;
     let identity = node.data().join("identity");
@@ -106,7 +106,7 @@ pub fn port_in_use(directory: &Path) -> Result<(), TestError> {
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn not_permitted(directory: &Path) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"));
+    let mut node = Node::new(directory.join("node"))?;
     node.start().await?;
     check_exit(node.stop().await?, 0, &node.log_tail())?;
     // The other user needs access to the program and the directory.
@@ -151,7 +151,7 @@ impl Drop for ReadOnly {
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn read_only_mount(directory: &Path) -> Result<Option<String>, TestError> {
-    let mut node = Node::new(directory.join("node"));
+    let mut node = Node::new(directory.join("node"))?;
     node.start().await?;
     check_exit(node.stop().await?, 0, &node.log_tail())?;
     match ReadOnly::mount(node.data()) {

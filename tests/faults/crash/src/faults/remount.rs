@@ -20,7 +20,7 @@ const DISTRUST: &str = "did not sync may be lost";
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn remounted(disk: &LoopDisk, logs: &Path) -> Result<(), TestError> {
-    let mut node = Node::new(disk.mounted_at().join("node"));
+    let mut node = Node::new(disk.mounted_at().join("node"))?;
     node.set_log(logs.join("first.log"));
     let client = node.start().await?;
     create(&client, "relaxed", 1, &[("durability", "memory")]).await?;
@@ -39,5 +39,5 @@ pub async fn remounted(disk: &LoopDisk, logs: &Path) -> Result<(), TestError> {
     // Only Linux can prove that the page cache has survived.
     check(log.contains(DISTRUST) == IS_PORTABLE, || format!("the node misjudges a kill:\n{log}"))?;
 
-    node.kill()
+    Ok(node.kill()?)
 }
