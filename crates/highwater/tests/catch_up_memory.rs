@@ -12,12 +12,7 @@ const MIB_MAX: usize = 128;
 #[test]
 fn a_node_that_is_behind_in_many_partitions_stays_within_its_memory() {
     let machines = Machines::new(3);
-    let voters = [1, 2, 3].map(|node| format!("{node}@{}", machines.grpc(node))).join(",");
-    let start = |node| {
-        let mut serve = machines.serve(BINARY, node);
-        serve.args(["--cluster-first-voters", &voters, "--memory-bytes-max", "256MiB"]);
-        machines.start(node, &mut serve).expect("the binary runs")
-    };
+    let start = |node| machines.voter(BINARY, node).option("--memory-bytes-max", "256MiB").spawned();
     let command = |line: &str| {
         let mut command = program(BINARY);
         command.args(line.split(' ')).args(["--server", &machines.servers(1..=2)]);

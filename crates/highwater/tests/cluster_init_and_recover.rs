@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Child, Output, Stdio};
 
 use highwater_client::{ClientConfig, Contact};
-use highwater_harness::{Machines, Process, program, wait_for};
+use highwater_harness::{Machines, TestNode, program, wait_for};
 
 use crate::support::BINARY;
 
@@ -19,12 +19,12 @@ impl Cluster {
     }
 
     /// Starts a node with the given seeds.
-    fn start(&self, node: usize, seeds: &[usize]) -> Process {
-        let mut command = self.machines.serve(BINARY, node);
+    fn start(&self, node: usize, seeds: &[usize]) -> TestNode {
+        let mut serve = self.machines.node(BINARY, node);
         if !seeds.is_empty() {
-            command.args(["--cluster-seeds", &self.machines.servers(seeds.iter().copied())]);
+            serve = serve.option("--cluster-seeds", self.machines.servers(seeds.iter().copied()));
         }
-        self.machines.start(node, &mut command).expect("the binary runs")
+        serve.spawned()
     }
 
     /// Returns the response from the node's `/readyz` endpoint.
@@ -68,8 +68,8 @@ fn text(output: &Output) -> String {
 }
 
 /// Starts three nodes that list each other as seeds and wait for `cluster init`.
-fn three_waiting(cluster: &Cluster) -> Vec<Process> {
-    let nodes: Vec<Process> = (1..=3)
+fn three_waiting(cluster: &Cluster) -> Vec<TestNode> {
+    let nodes: Vec<TestNode> = (1..=3)
         .map(|node| {
             let seeds: Vec<usize> = (1..=3).filter(|seed| *seed != node).collect();
             cluster.start(node, &seeds)

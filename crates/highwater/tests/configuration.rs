@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use highwater_harness::{Process, program, run_to_end};
+use highwater_harness::{Process, TestNode, run_to_end};
 
 use crate::support::node::{BINARY, Node, stderr};
 
@@ -22,17 +22,16 @@ impl Configured {
         self.folder.path()
     }
 
-    /// Returns a command that runs `highwater serve --config node.toml` in the directory, without inherited
-    /// `HIGHWATER_` variables.
-    fn serve(&self, args: &[&str], variables: &[(&str, &str)]) -> Command {
-        let mut command = program(BINARY);
-        command.current_dir(self.path()).args(["serve", "--config", "node.toml"]).args(args);
-        command.envs(variables.iter().copied());
-        command
+    /// Prepares `highwater serve --config node.toml` in the directory.
+    fn serve(&self, args: &[&str], variables: &[(&str, &str)]) -> TestNode {
+        let mut node =
+            TestNode::serve(BINARY).in_directory(self.path()).option("--config", "node.toml").args(args);
+        variables.iter().for_each(|(name, value)| node.set_environment(*name, *value));
+        node
     }
 
     fn run(&self, args: &[&str], variables: &[(&str, &str)]) -> Output {
-        run_to_end(&mut self.serve(args, variables)).expect("no node starts")
+        run_to_end(&mut self.serve(args, variables).to_command()).expect("no node starts")
     }
 
     /// Returns the value and origin of a setting, as shown by `--check`.
@@ -207,7 +206,7 @@ fn a_node_applies_its_settings_warns_if_insecure_and_stops_on_sigterm() {
     let configured = Configured::new(MINIMAL);
     let args = ["--insecure", "--listen-http=0.0.0.0:0", "--node-id=9"];
     let args = [&args[..], &["--cluster-first-voters", "9@127.0.0.1:7400"]].concat();
-    let mut node = Node::run_by(&mut configured.serve(&args, &[]));
+    let mut node = Node::run_by(configured.serve(&args, &[]));
     let http = node.process.printed_after("HTTP").expect("a URL").replace("0.0.0.0", "127.0.0.1");
     node.process.signal("HUP").expect("a service manager may ask any node to read its file again");
     let described = Command::new(BINARY)
@@ -235,7 +234,7 @@ fn a_node_needs_its_journal_directory_until_the_journal_has_moved_back() {
     let (journal, unmounted) = (configured.path().join("fast"), configured.path().join("unmounted"));
     let outside = ["--data-journal-dir", "fast"];
     let founder = [("HIGHWATER_CLUSTER_FIRST_VOTERS", "7@127.0.0.1:7400")];
-    let serve = |args: &[&str]| stop(&mut Node::run_by(&mut configured.serve(args, &founder)).process);
+    let serve = |args: &[&str]| stop(&mut Node::run_by(configured.serve(args, &founder)).process);
     let refuse = |args: &[&str], expected: &str| {
         let output = configured.run(args, &founder);
         assert!(!output.status.success() && stderr(&output).contains(expected), "{}", stderr(&output));
@@ -263,7 +262,7 @@ fn with_log_format_json_every_line_is_json() {
     let configured = Configured::new(MINIMAL);
     let args = ["--log-format=json", "--insecure", "--listen-http=0.0.0.0:0"];
     let args = [&args[..], &["--cluster-first-voters", "7@127.0.0.1:7400"]].concat();
-    let mut node = Process::capture(&mut configured.serve(&args, &[])).expect("the binary runs");
+    let mut node = configured.serve(&args, &[]).spawned();
     let warning = |node: &Process| node.stderr().contains("insecure: ").then_some(());
     node.wait_for("the node warns that it is insecure", warning).expect("the node starts");
     stop(&mut node);

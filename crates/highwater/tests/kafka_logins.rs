@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use highwater_harness::{kafka_jars, program, require, wait_for};
+use highwater_harness::{TestNode, kafka_jars, require, wait_for};
 
 use crate::support::node::{BINARY, Node, stderr};
 use crate::support::secure_cluster::SecureCluster;
@@ -167,9 +167,8 @@ fn kafkas_tools_log_in_with_a_certificate_and_kafkas_client_with_a_token() {
 fn kafkas_console_share_consumer_takes_the_messages_of_a_queue() {
     let jars = require!(kafka_jars());
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let mut dev = program(BINARY);
-    dev.args(["dev", "--port", "0", "--data"]).arg(folder.path().join("data"));
-    let node = Node::run_by(&mut dev);
+    let node =
+        Node::run_by(TestNode::dev(BINARY).option("--port", "0").option("--data", folder.path().join("data")));
     node.stdout(&["queue", "create", "jobs"]);
     node.stdout(&["queue", "put", "jobs", "first", "second"]);
     let mut consumer = java(&jars);

@@ -6,7 +6,7 @@ mod self_care;
 
 use std::process::{Command, Output, Stdio};
 
-use highwater_harness::{Machines, Process, wait_for};
+use highwater_harness::{Machines, wait_for};
 use serde_json::Value;
 
 use load::Load;
@@ -54,11 +54,6 @@ impl Shell {
         let status = self.ok(&format!("cluster status --wait healthy --timeout {TIMEOUT}"));
         assert!(status.starts_with("healthy\n"), "{status}");
     }
-}
-
-/// Starts a node that joins the cluster run by `dev`.
-fn start_fourth_node(machines: &Machines, seeds: &str) -> Process {
-    machines.start(4, machines.serve(BINARY, 4).args(["--cluster-seeds", seeds])).expect("the binary runs")
 }
 
 fn first_port(cluster: &Cluster) -> u64 {
@@ -114,7 +109,7 @@ fn no_record_is_lost_through_a_kill_maintenance_moves_and_a_removal() {
     shell.ok("topic create brief --partitions 1 --replication-factor 3");
     shell.ok("topic delete brief");
     let machines = Machines::new(4);
-    let _fourth = start_fourth_node(&machines, &servers);
+    let _fourth = machines.node(BINARY, 4).option("--cluster-seeds", &servers).spawned();
     wait_for("node 4 is in the cluster", || shell.of_node(4, "uptime_ms").is_some());
     let file = cluster.data.join("plan.json");
     let plan = shell.ok(&format!("reassign plan --balance --file {}", file.display()));

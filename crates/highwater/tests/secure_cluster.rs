@@ -6,7 +6,7 @@ use std::io::BufRead as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
-use highwater_harness::{PATIENCE, Process, program, wait_for};
+use highwater_harness::{PATIENCE, TestNode, wait_for};
 
 use crate::support::node;
 use crate::support::node::stderr;
@@ -282,15 +282,14 @@ fn prepare_never_overwrites_a_clusters_secrets() {
 fn the_keys_of_an_identity_provider_are_fetched_through_the_proxy_in_the_environment() {
     let proxy = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let cluster = SecureCluster::prepare(1);
-    let mut serve = program(node::BINARY);
-    serve.args(["serve", "--oidc-issuer", "https://127.0.0.1:1", "--oidc-audience", "highwater", "--config"]);
+    let mut serve = TestNode::serve(node::BINARY)
+        .args(["--oidc-issuer", "https://127.0.0.1:1", "--oidc-audience", "highwater"])
+        .option("--config", cluster.file("node-1.toml"))
+        .without_variables(["ALL_PROXY", "all_proxy", "NO_PROXY", "no_proxy"]);
     // Any file with a certificate will do, because the proxy never answers.
-    serve.arg(cluster.file("node-1.toml")).env("HIGHWATER_OIDC_CA", cluster.file("admin.toml"));
-    serve.env("HTTPS_PROXY", format!("http://{}", proxy.local_addr().expect("an address")));
-    for name in ["ALL_PROXY", "all_proxy", "NO_PROXY", "no_proxy"] {
-        serve.env_remove(name);
-    }
-    let _node = Process::start(&mut serve, &cluster.log(1)).expect("the binary runs");
+    serve.set_environment("HIGHWATER_OIDC_CA", cluster.file("admin.toml"));
+    serve.set_environment("HTTPS_PROXY", format!("http://{}", proxy.local_addr().expect("an address")));
+    let _node = serve.spawned();
     let (sender, request) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         sender.send(std::io::BufReader::new(proxy.accept().expect("a client").0).lines().next())

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use highwater_client::Client;
-use highwater_harness::{Folder, program, run_to_end};
+use highwater_harness::{Folder, TestNode, program, run_to_end};
 
 use crate::support::node::{BINARY, Node, stderr};
 
@@ -35,11 +35,11 @@ fn http_status(address: &str, host: &str) -> String {
 
 #[tokio::test]
 async fn each_client_is_told_an_address_that_it_can_reach() {
-    let (folder, mut command) = (Folder::new(), program(BINARY));
-    command.args(["serve", "--listen-peer", "127.0.0.1:0"]).env("HIGHWATER_STANDALONE", "true");
-    command.env("HIGHWATER_DATA_DIR", folder.path().join("data"));
-    LISTENERS.iter().for_each(|name| _ = command.args([&format!("--listen-{name}"), "[::]:0"]));
-    let mut node = Node::run_by(&mut command);
+    let folder = Folder::new();
+    let mut serve = TestNode::serve(BINARY).listen(&["peer"], "127.0.0.1:0").listen(&LISTENERS, "[::]:0");
+    serve.set_environment("HIGHWATER_STANDALONE", "true");
+    serve.set_environment("HIGHWATER_DATA_DIR", folder.path().join("data"));
+    let mut node = Node::run_by(serve);
     let warning = node
         .process
         .wait_for("it warns", |process| process.stderr().contains("nobody has to log in").then_some(()));

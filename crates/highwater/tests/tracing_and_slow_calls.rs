@@ -1,11 +1,9 @@
 //! Tests that a node exports the calls it handles as OpenTelemetry spans and logs slow calls.
 
-use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
-use highwater_harness::soon;
+use highwater_harness::{Process, TestNode, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
@@ -45,26 +43,32 @@ async fn collector() -> (SocketAddr, mpsc::UnboundedReceiver<ExportTraceServiceR
     (address, received)
 }
 
-/// Returns a command that runs a node on free ports. The node stops when its stdin is closed.
-fn serve(data: &Path) -> Command {
-    let mut command = Command::new(BINARY);
-    // Do not inherit any settings from the test environment.
-    command
-        .env_clear()
-        .args(["serve", "--node-id=1", "--listen-grpc=127.0.0.1:0", "--listen-peer=127.0.0.1:0"])
-        .args(["--listen-http=127.0.0.1:0", "--cluster-first-voters=1@127.0.0.1:7400", "--stop-with-input"])
-        .arg("--data-dir")
-        .arg(data)
-        .stdin(Stdio::piped());
-    command
+/// Prepares a node on free ports. It stops when its stdin is closed.
+fn serve(data: &Path) -> TestNode {
+    TestNode::serve(BINARY)
+        // Do not inherit any settings from the test environment.
+        .without_variables(std::env::vars_os().map(|(name, _)| name))
+        .args(["--node-id=1", "--cluster-first-voters=1@127.0.0.1:7400", "--stop-with-input"])
+        .listen(&["grpc", "peer", "http"], "127.0.0.1:0")
+        .option("--data-dir", data)
 }
 
 /// Starts a node that sends its traces to the collector.
 fn traced_node(data: &Path, collector: SocketAddr) -> Node {
-    let mut command = serve(data);
-    command.arg(format!("--telemetry-otlp-endpoint={collector}"));
+    let mut node = serve(data).option("--telemetry-otlp-endpoint", collector.to_string());
     // With this delay, spans are sent only when the node stops.
-    Node::run_by(command.env("OTEL_BSP_SCHEDULE_DELAY", "3600000"))
+    node.set_environment("OTEL_BSP_SCHEDULE_DELAY", "3600000");
+    Node::run_by(node)
+}
+
+/// Returns the first entry of a node's log that has `value` in `field`. Every complete line must be JSON.
+fn logged(node: &Process, field: &str, value: &str) -> Option<serde_json::Value> {
+    let parse = |line: &str| {
+        serde_json::from_str::<serde_json::Value>(line).unwrap_or_else(|error| panic!("{line}: {error}"))
+    };
+    let entries: Vec<serde_json::Value> =
+        node.stderr().split_inclusive('\n').filter(|line| line.ends_with('\n')).map(parse).collect();
+    entries.into_iter().find(|entry| entry[field] == value)
 }
 
 fn text<'a>(attributes: &'a [KeyValue], key: &str) -> Option<&'a str> {
@@ -118,32 +122,25 @@ async fn calls_are_spans_of_the_callers_trace_and_are_exported_before_the_node_s
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_calls_are_logged_with_the_callers_request_id() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let mut command = serve(&folder.path().join("data"));
     // With this threshold, every call counts as slow.
-    let mut process = command
-        .args(["--log-format=json", "--log-slow-calls=1ns"])
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("runs");
-    let stderr = BufReader::new(process.stderr.take().expect("stderr is piped"));
-    let mut log = stderr.lines().map_while(Result::ok).map(|line| {
-        serde_json::from_str::<serde_json::Value>(&line).unwrap_or_else(|error| panic!("{line}: {error}"))
-    });
-    let running = log.find(|line| line["message"] == "the node is running").expect("it says where it listens");
+    let mut node =
+        serve(&folder.path().join("data")).args(["--log-format=json", "--log-slow-calls=1ns"]).spawned();
+    let running = node.wait_for("it runs", |node| logged(node, "message", "the node is running"));
+    let running = running.expect("it says where it listens");
     let address = running["grpc"].as_str().expect("an address").to_owned();
 
     let mut admin = AdminServiceClient::connect(format!("http://{address}")).await.expect("the node serves");
     let mut request = Request::new(v1::CreateTopicRequest { name: "orders".to_owned(), ..Default::default() });
     request.metadata_mut().insert("highwater-request-id", "checkout 17".parse().expect("a header"));
     admin.create_topic(request).await.expect("created");
-    let told = log.find(|line| line["request_id"] == "checkout 17").expect("the call is in the log");
+    let call = |node: &Process| logged(node, "request_id", "checkout 17");
+    let told = node.wait_for("it logs the call", call).expect("the call is in the log");
     assert_eq!((told["level"].as_str(), told["method"].as_str()), (Some("WARN"), Some("CreateTopic")));
     assert_eq!((told["topic"].as_str(), told["code"].as_str()), (Some("orders"), Some("OK")));
     assert!(told["peer"].as_str().is_some_and(|peer| peer.starts_with("127.0.0.1:")), "{told}");
-    drop(process.stdin.take());
-    // Read the rest of stderr, so that the node never blocks on a full pipe.
-    log.for_each(drop);
-    assert!(process.wait().expect("it ends").success());
+    node.close_input();
+    assert!(node.wait_until_ended().expect("it ends").success());
+    assert!(call(&node).is_some(), "the log is JSON to its end");
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -10,7 +10,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use highwater_harness::{Folder, Process};
+use highwater_harness::{Folder, TestNode};
 
 use crate::support::node::{BINARY, Node};
 
@@ -34,11 +34,9 @@ fn blocks<'a>(text: &'a str, language: &str) -> Vec<&'a str> {
     text.split(&opening).skip(1).map(|rest| rest.split("```").next().expect("a first part")).collect()
 }
 
-/// Returns a command that runs `highwater dev` in `folder`, on free ports.
-fn dev(folder: &Path) -> Command {
-    let mut command = Command::new(BINARY);
-    command.args(["dev", "--port", "0"]).current_dir(folder);
-    command
+/// Prepares `highwater dev` in `folder`, on free ports.
+fn dev(folder: &Path) -> TestNode {
+    TestNode::dev(BINARY).option("--port", "0").in_directory(folder)
 }
 
 /// Returns the address of each node from the output of `dev --nodes`.
@@ -153,7 +151,7 @@ fn matches(expected: &[String], found: &[String]) -> bool {
 fn the_guides_commands_print_what_it_says() {
     let folder = Folder::new();
     let guide = document("docs/guide.md");
-    let mut node = Node::run_by(&mut dev(folder.path()));
+    let mut node = Node::run_by(dev(folder.path()));
     let mut terminal = Terminal::open(folder.path(), &node.address);
     let headings = [
         "Write and read",
@@ -181,7 +179,7 @@ fn the_guides_commands_print_what_it_says() {
 #[test]
 fn the_readmes_first_record_and_the_guides_cluster_work_as_typed() {
     let folder = Folder::new();
-    let mut nodes = Process::capture(dev(folder.path()).args(["--nodes", "3"])).expect("the binary runs");
+    let mut nodes = dev(folder.path()).option("--nodes", "3").spawned();
     nodes.wait_until_printed("\nTry").expect("the nodes start");
     let greeting = nodes.stdout();
     let addresses = addresses(&greeting);

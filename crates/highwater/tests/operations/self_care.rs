@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use highwater_harness::{Machines, Process, skip_outside_ci, wait_for};
+use highwater_harness::{Machines, TestNode, skip_outside_ci, wait_for};
 
 use crate::operations::load::Load;
 use crate::operations::{Shell, TIMEOUT};
@@ -35,15 +35,6 @@ impl Drop for Disk {
     }
 }
 
-fn start(machines: &Machines, id: usize) -> Process {
-    let mut command = machines.serve(BINARY, id);
-    match id {
-        1..=3 => command.args(["--cluster-first-voters", &machines.voters(1..=3)]),
-        _ => command.args(["--cluster-seeds", &machines.servers(1..=3)]),
-    };
-    machines.start(id, &mut command).expect("the binary runs")
-}
-
 #[test]
 fn three_nodes_grow_to_five_one_dies_one_disk_fills_and_the_cluster_ends_healthy_and_balanced() {
     let machines = Machines::new(5);
@@ -51,8 +42,7 @@ fn three_nodes_grow_to_five_one_dies_one_disk_fills_and_the_cluster_ends_healthy
     let Some(disks) = disks else {
         return skip_outside_ci("no file system can be mounted: run the test as root");
     };
-    let start = |id: usize| start(&machines, id);
-    let mut nodes: Vec<Process> = (1..=3).map(start).collect();
+    let mut nodes: Vec<TestNode> = (1..=3).map(|id| machines.voter(BINARY, id).spawned()).collect();
     let shell = Shell { servers: machines.servers(1..=5) };
     shell.wait_until_healthy();
     shell.ok("cluster set balance.delay.ms=2s balance.dead.node.ms=8s");
@@ -83,7 +73,8 @@ fn three_nodes_grow_to_five_one_dies_one_disk_fills_and_the_cluster_ends_healthy
         println!("{}", String::from_utf8_lossy(&shell.run("cluster status").stdout));
     };
 
-    nodes.extend((4..=5).map(start));
+    let seeds = machines.servers(1..=3);
+    nodes.extend((4..=5).map(|id| machines.node(BINARY, id).option("--cluster-seeds", &seeds).spawned()));
     settles(&[6; 5], 5);
     nodes[0].kill().expect("killed");
     wait_for("node 1 has no replicas", || shell.of_node(1, "replicas") == Some(0));
@@ -95,7 +86,7 @@ fn three_nodes_grow_to_five_one_dies_one_disk_fills_and_the_cluster_ends_healthy
     if !highwater_system::os::IS_PORTABLE {
         nodes[1].kill().expect("killed");
         disks[1].fill();
-        nodes[1] = start(2);
+        nodes[1].spawn().expect("the binary runs");
         let second = Shell { servers: machines.grpc(2) };
         wait_for("node 2 starts on its full disk", || second.run("node list").status.success());
     }

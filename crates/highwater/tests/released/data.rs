@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use highwater_harness::{program, wait_for};
+use highwater_harness::{TestNode, wait_for};
 use serde_json::Value;
 
 use crate::released::identities::assert_identities_hold;
@@ -317,16 +317,16 @@ fn compact_commit_and_back_up(node: &Node) {
 
 /// Starts a node on an unpacked archive. The long retention time preserves offsets committed years ago.
 pub(super) fn serve(folder: &Path, options: &[&str]) -> Node {
-    let any = "127.0.0.1:0";
-    let listen = ["--listen-grpc", any, "--listen-peer", any, "--listen-http", any, "--listen-kafka", any];
-    let settings = ["--node-id", "1", "--groups-offsets-retention", "10years", "--http-api=true"];
-    let mut command = program(BINARY);
-    command.arg("serve").args(settings).args(listen).args(options).arg("--data-dir").arg(folder.join("data"));
+    let mut node = TestNode::serve(BINARY)
+        .args(["--node-id", "1", "--groups-offsets-retention", "10years", "--http-api=true"])
+        .listen(&["grpc", "peer", "http", "kafka"], "127.0.0.1:0")
+        .args(options)
+        .option("--data-dir", folder.join("data"));
     let bucket = folder.join("bucket");
     if bucket.exists() {
-        command.arg("--storage-url").arg(format!("file://{}", bucket.display()));
+        node = node.option("--storage-url", format!("file://{}", bucket.display()));
     }
-    Node::run_by(&mut command)
+    Node::run_by(node)
 }
 
 pub(super) fn json(node: &Node, args: &[&str]) -> Value {

@@ -11,7 +11,9 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use highwater_client::{Client, ClientError, ProducerRecord, TransactionConfig};
-use highwater_harness::{Machines, Process, free_address, is_quick, program, skip_outside_ci, wait_for};
+use highwater_harness::{
+    Machines, Process, TestNode, free_address, is_quick, program, skip_outside_ci, wait_for,
+};
 use serde_json::Value;
 
 use crate::released::classic_groups::{self, Joined};
@@ -67,7 +69,7 @@ fn a_cluster_with_a_held_feature_level_goes_back_after_its_last_node_was_upgrade
 
 fn upgrade_and_go_back(released: &Path) {
     let cluster = Cluster::new();
-    let mut nodes: Vec<Process> = (1..=NODES).map(|node| cluster.start(released, node)).collect();
+    let mut nodes: Vec<TestNode> = (1..=NODES).map(|node| cluster.start(released, node)).collect();
     cluster.wait_until_healthy();
     let level = cluster.feature_level();
     cluster.stdout(&["topic", "create", "orders", "--partitions", "3", "--replication-factor", "3"]);
@@ -98,7 +100,7 @@ fn upgrade_and_go_back(released: &Path) {
 fn a_new_cluster_starts_at_the_held_level_admits_nodes_with_a_lower_one_and_rises_when_released() {
     let (cluster, binary) = (Cluster::new(), Path::new(BINARY));
     let holds = [SECOND_RELEASE_LEVEL, FIRST_RELEASE_LEVEL, SECOND_RELEASE_LEVEL];
-    let mut nodes: Vec<Process> =
+    let mut nodes: Vec<TestNode> =
         (1..=NODES).map(|node| cluster.start_with_hold(binary, node, Some(holds[node - 1]))).collect();
     cluster.wait_until_healthy();
     cluster.assert_level_is_held(SECOND_RELEASE_LEVEL);
@@ -109,7 +111,7 @@ fn a_new_cluster_starts_at_the_held_level_admits_nodes_with_a_lower_one_and_rise
 
 fn upgrade(released: &Path) {
     let cluster = Cluster::new();
-    let mut nodes: Vec<Process> = (1..=NODES).map(|node| cluster.start(released, node)).collect();
+    let mut nodes: Vec<TestNode> = (1..=NODES).map(|node| cluster.start(released, node)).collect();
     cluster.wait_until_healthy();
     cluster.stdout(&["topic", "create", "orders", "--partitions", "4", "--replication-factor", "3"]);
     cluster.stdout(&["topic", "create", "large", "--partitions", "1", "--replication-factor", "3"]);
@@ -291,25 +293,24 @@ impl Cluster {
         self.machines.servers(1..=NODES)
     }
 
-    fn start(&self, binary: &Path, node: usize) -> Process {
+    fn start(&self, binary: &Path, node: usize) -> TestNode {
         self.start_with_hold(binary, node, None)
     }
 
-    fn start_with_hold(&self, binary: &Path, node: usize, level_max: Option<u64>) -> Process {
-        let mut command = self.machines.serve(binary, node);
-        command.args(["--cluster-first-voters", &self.machines.voters(1..=NODES)]);
+    fn start_with_hold(&self, binary: &Path, node: usize, level_max: Option<u64>) -> TestNode {
+        let mut serve = self.machines.voter(binary, node);
         if binary == Path::new(BINARY) {
-            command.args(["--listen-kafka", &self.kafka(node)]);
+            serve = serve.listen(&["kafka"], &self.kafka(node));
         }
         if let Some(level) = level_max {
-            command.args(["--cluster-feature-level-max", &level.to_string()]);
+            serve = serve.option("--cluster-feature-level-max", level.to_string());
         }
-        self.machines.start(node, &mut command).expect("the binary runs")
+        serve.spawned()
     }
 
     /// Restarts one node at a time. The first is killed and the others stop cleanly, so that `binary` has to read
     /// both a journal and a final checkpoint.
-    fn restart_each(&self, nodes: &mut [Process], binary: &Path, level_max: Option<u64>) {
+    fn restart_each(&self, nodes: &mut [TestNode], binary: &Path, level_max: Option<u64>) {
         for (node, process) in (1..).zip(nodes) {
             process.stop(if node == 1 { "KILL" } else { "TERM" }).expect("the node ends");
             *process = self.start_with_hold(binary, node, level_max);

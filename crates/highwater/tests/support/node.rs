@@ -4,13 +4,13 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use highwater_harness::Process;
+use highwater_harness::{Process, TestNode};
 
 pub(crate) use super::BINARY;
 
 /// A running node, killed on drop.
 pub(crate) struct Node {
-    pub(crate) process: Process,
+    pub(crate) process: TestNode,
     /// Address of the gRPC listener, as `host:port`.
     pub(crate) address: String,
     /// Address of the HTTP listener, as `host:port`.
@@ -23,13 +23,13 @@ impl Node {
     /// Runs `highwater dev` on a data directory. It uses none of the well-known ports, which another program may have.
     pub(crate) fn start(data: &Path, grpc_port: &str) -> Self {
         Self::run_by(
-            Command::new(BINARY).args(["dev", "--port", "0", "--grpc-port", grpc_port, "--data"]).arg(data),
+            TestNode::dev(BINARY).args(["--port", "0", "--grpc-port", grpc_port]).option("--data", data),
         )
     }
 
-    /// Starts a node with the given command, and waits until it prints its addresses.
-    pub(crate) fn run_by(command: &mut Command) -> Self {
-        let mut process = Process::capture(command).expect("the binary runs");
+    /// Starts a node, and waits until it prints its addresses.
+    pub(crate) fn run_by(node: TestNode) -> Self {
+        let mut process = node.spawned();
         let addresses = |process: &Process| process.printed_after("gRPC").zip(process.printed_after("HTTP"));
         let (address, url) = process.wait_for("the node prints its addresses", addresses).expect("it starts");
         let http = url.trim_start_matches("http://").split('/').next().expect("an address").to_owned();

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
 
-use highwater_harness::{Folder, Process, program, run_to_end, wait_for};
+use highwater_harness::{Folder, TestNode, program, run_to_end, wait_for};
 
 use super::node::{BINARY, stderr};
 
@@ -16,7 +16,7 @@ static CLUSTERS: AtomicU8 = AtomicU8::new(0);
 /// The prepared files and the running nodes. Each node has its own loopback address, so that all nodes can use the
 /// default ports.
 pub(crate) struct SecureCluster {
-    pub(crate) nodes: Vec<(u8, Process)>,
+    pub(crate) nodes: Vec<(u8, TestNode)>,
     pub(crate) folder: Folder,
     /// Number of the cluster within this process. Determines the nodes' addresses.
     number: u8,
@@ -49,11 +49,9 @@ impl SecureCluster {
         }
         // All nodes run on the same machine, so each needs its own data directory.
         let data = self.folder.path().join(format!("data-{node}"));
-        let mut command = Command::new(BINARY);
-        command.args(["serve", "--config"]).arg(configuration);
-        command.arg("--data-dir").arg(data);
-        let process = Process::start(&mut command, &self.log(node)).expect("the binary runs");
-        self.nodes.push((node, process));
+        let mut process = TestNode::serve(BINARY).option("--config", configuration).option("--data-dir", data);
+        process.set_log(self.log(node));
+        self.nodes.push((node, process.spawned()));
     }
 
     pub(crate) fn wait_until_ready(&self, node: u8) {

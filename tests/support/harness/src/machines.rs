@@ -7,7 +7,7 @@ use std::process::Command;
 
 use highwater_launcher::NodeAddresses;
 
-use crate::{Folder, Process, ProcessError, free_address, program};
+use crate::{Folder, Process, ProcessError, TestNode, free_address};
 
 /// One machine for each node. Node ids start at 1. The caller owns the processes, so it can kill a node and start it
 /// again with other options or another build.
@@ -59,11 +59,6 @@ impl Machines {
         ids.into_iter().map(|id| self.grpc(id)).collect::<Vec<_>>().join(",")
     }
 
-    /// Returns the value of `--cluster-first-voters` for these nodes.
-    pub fn voters(&self, ids: impl IntoIterator<Item = usize>) -> String {
-        ids.into_iter().map(|id| format!("{id}@{}", self.grpc(id))).collect::<Vec<_>>().join(",")
-    }
-
     /// Returns the path for a file of the test.
     pub fn file(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
@@ -79,20 +74,20 @@ impl Machines {
         self.disk(id).join("data")
     }
 
-    /// Returns a `serve` command with a node's id, data directory and listeners. It names no voters and no seeds.
-    pub fn serve(&self, binary: impl AsRef<OsStr>, id: usize) -> Command {
-        let peer = self.addresses[id - 1].peer.to_string();
-        let mut command = program(binary);
-        command.args(["serve", "--node-id", &id.to_string()]).arg("--data-dir").arg(self.data(id));
-        command.args([
-            "--listen-grpc",
-            &self.grpc(id),
-            "--listen-peer",
-            &peer,
-            "--listen-http",
-            &self.http(id),
-        ]);
-        command
+    /// Prepares a node with its id, data directory, listeners and log. It names no voters and no seeds.
+    pub fn node(&self, binary: impl AsRef<OsStr>, id: usize) -> TestNode {
+        let mut node = TestNode::serve(binary).option("--node-id", id.to_string());
+        node.set_log(self.log(id));
+        node.option("--data-dir", self.data(id))
+            .listen(&["grpc"], &self.grpc(id))
+            .listen(&["peer"], &self.addresses[id - 1].peer.to_string())
+            .listen(&["http"], &self.http(id))
+    }
+
+    /// Like [`Machines::node`], for one of the first voters, which are nodes 1 to 3.
+    pub fn voter(&self, binary: impl AsRef<OsStr>, id: usize) -> TestNode {
+        let voters = [1, 2, 3].map(|voter| format!("{voter}@{}", self.grpc(voter)));
+        self.node(binary, id).option("--cluster-first-voters", voters.join(","))
     }
 
     /// Runs `command` as a node, without waiting for it. All processes of the node append to the same log.
@@ -100,6 +95,10 @@ impl Machines {
     /// # Errors
     /// Returns an error if the program cannot be run.
     pub fn start(&self, id: usize, command: &mut Command) -> Result<Process, ProcessError> {
-        Process::start(command, &self.file(&format!("node-{id}.log")))
+        Process::start(command, &self.log(id))
+    }
+
+    fn log(&self, id: usize) -> PathBuf {
+        self.file(&format!("node-{id}.log"))
     }
 }
