@@ -8,3 +8,4 @@ mod invariants;
 mod layers;
 mod limits;
 mod sources;
+mod test_nodes;
