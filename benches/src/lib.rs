@@ -3,30 +3,22 @@
 //!
 //! The programs only print numbers. They have no pass or fail criteria.
 
-mod cluster_admin;
 mod local_cluster;
 mod machine_limits;
-mod machine_time;
-mod node;
 mod node_options;
 mod process_usage;
 mod quantiles;
 mod samples;
-mod steady_load;
 mod unary_callers;
 
 use highwater_harness::{ProcessError, TimedOut};
 
-pub use cluster_admin::{ReplicaMove, create_topic, fill, max_produce_rate, move_replica, set_node_mode};
 pub use local_cluster::LocalCluster;
 pub use machine_limits::{MachineLimits, SyncRates};
-pub use machine_time::MachineTime;
-pub use node::Node;
 pub use node_options::NodeOptions;
 pub use process_usage::Usage;
 pub use quantiles::Quantiles;
 pub use samples::Samples;
-pub use steady_load::{LoadShape, Probe, Probes, SteadyLoad};
 pub use unary_callers::UnaryCallers;
 
 /// Reason why a benchmark failed.
