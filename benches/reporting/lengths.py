@@ -8,6 +8,5 @@ from dataclasses import dataclass
 @dataclass(frozen=True)
 class Lengths:
     rounds: int
-    minutes: int
     # Only shows that a table works: it runs for seconds at a low rate, and its figures mean nothing.
     is_short: bool

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import signal
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -63,9 +62,6 @@ class LoopDisk:
 
     def bytes_written_without_sync(self) -> int:
         return int(Path(f"/sys/dev/block/{self._device}/stat").read_text().split()[6]) * SECTOR_BYTES
-
-    def bytes_used(self) -> int:
-        return shutil.disk_usage(self.folder).used
 
     def trim(self) -> None:
         """Frees the memory of deleted files."""

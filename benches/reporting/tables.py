@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 
 from .bucket import bucket
 from .bucket_requests import bucket_requests
-from .busy_partitions import bursts, busy_partitions, fanout, long_overload, overload, repeated_values
+from .busy_partitions import bursts, busy_partitions, fanout
 from .churn import churn
 from .compaction import compaction
 from .direct_writes import direct_writes
@@ -22,7 +22,6 @@ from .keys import keys
 from .large_cluster import large_cluster
 from .lengths import Lengths
 from .limited_disks import limited_disks
-from .many_objects import many_objects
 from .many_queues import many_queues
 from .measurement import SIZES, Comparison, Turns, cluster_options, heading, latency, queue_load, rounded, row, warmed_up
 from .memory_limit import memory_limit
@@ -34,9 +33,7 @@ from .round_trip import round_trip
 from .schemas import schemas
 from .serial_stage import serial_stage
 from .servers import Cluster, Servers
-from .steady import steady
 from .tools import KAFKA_VERSION, NATS_VERSION, kafka_tools, load_generator
-from .transactions import transactions
 
 RUST, JAVA = "Highwater, fsync", "Highwater, fsync, Kafka's client"
 KAFKA, FLUSHING_KAFKA = "Kafka, acks=all", "Kafka, acks=all, flush.messages=1"
@@ -130,18 +127,16 @@ def tls(servers: Servers, rounds: int) -> Iterator[str]:
 
 
 TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
-    "busy-partitions": busy_partitions, "repeated-values": repeated_values,
-    "bursts": bursts, "overload": overload, "long-overload": long_overload, "fanout": fanout,
-    "kafka": kafka, "nats": nats, "queues": queues, "idle-queues": idle_queues, "tls": tls, "compaction": compaction,
-    "transactions": transactions, "bucket": bucket, "bucket-requests": bucket_requests, "memory-limit": memory_limit,
-    "limited-disks": limited_disks, "direct-writes": direct_writes, "grpc": grpc_stubs,
+    "busy-partitions": busy_partitions, "bursts": bursts, "fanout": fanout, "kafka": kafka, "nats": nats, "queues": queues,
+    "idle-queues": idle_queues, "tls": tls, "compaction": compaction, "bucket": bucket, "bucket-requests": bucket_requests,
+    "memory-limit": memory_limit, "limited-disks": limited_disks, "direct-writes": direct_writes, "grpc": grpc_stubs,
 }
 WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
-    "round-trip": round_trip, "node-replacement": node_replacement, "steady": steady, "schemas": schemas,
+    "round-trip": round_trip, "node-replacement": node_replacement, "schemas": schemas,
     "ordered-queues": ordered_queues, "many-queues": many_queues, "growth": growth, "disturbances": disturbances,
     "idle-clients": idle_clients, "serial-stage": serial_stage, "large-cluster": large_cluster, "churn": churn,
-    "many-objects": many_objects, "keys": keys, "poll-backlog": poll_backlog, "move": move,
+    "keys": keys, "poll-backlog": poll_backlog, "move": move,
 }
 # These take as long as all others together.
-ONLY_BY_NAME = {"steady", "large-cluster", "churn"}
+ONLY_BY_NAME = {"large-cluster", "churn"}
 NEED_COMPARE = {"kafka", "nats", "tls"}

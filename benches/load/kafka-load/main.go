@@ -7,7 +7,6 @@
 //	kafka-load -brokers … [-rate 1000] -windows      loads it until the input ends, and prints figures for each line of input
 //	kafka-load -brokers … -fill 10000 [-keys 1000]   only writes this many records, and measures their acknowledgements
 //	kafka-load -brokers … -read 10000 [-in-group]    only reads this many records
-//	kafka-load -brokers … -transactors 16            only commits transactions that span -partitions partitions
 //	kafka-load -brokers … -avro 1 [-lz4]             only writes Avro records that name the schema with this id
 //	kafka-load -brokers … -count                     prints the sum of its end offsets, or 0 if it does not exist
 //	kafka-load -brokers … -set name=value            changes a setting of the topic
@@ -41,30 +40,29 @@ const (
 )
 
 var (
-	brokers     = flag.String("brokers", "127.0.0.1:9092", "addresses of the brokers, separated by commas")
-	topic       = flag.String("topic", "load", "name of the topic")
-	create      = flag.Bool("create", false, "only create the topic")
-	remove      = flag.Bool("delete", false, "only delete the topic")
-	count       = flag.Bool("count", false, "only print the sum of the end offsets")
-	partitions  = flag.Int("partitions", 100, "partitions of the topic")
-	replicas    = flag.Int("replicas", 3, "replicas of a new topic")
-	size        = flag.Int("size", 1024, "size of a value, in bytes")
-	content     = flag.String("content", "json", "what values consist of: json, random or repeated")
-	rate        = flag.Int("rate", 0, "records per second; 0 means as many as possible")
-	backlog     = flag.Int("backlog", 16, "MiB that may be unacknowledged; a deeper backlog makes the batches larger")
-	batchBytes  = flag.Int("batch", 1000012, "largest batch, in bytes")
-	fill        = flag.Int("fill", 0, "only write this many records")
-	readCount   = flag.Int("read", 0, "only read this many records, from the start")
-	inGroup     = flag.Bool("in-group", false, "with -read: as the member of a new group, which commits and leaves")
-	fetchCount  = flag.Int("fetch", 0, "like -read, from one broker and partition, without decoding the records")
-	keys        = flag.Int("keys", 0, "with -fill: choose each key at random among this many; 0 means that all differ")
-	transactors = flag.Int("transactors", 0, "only commit transactions, with this many producers")
-	avroID      = flag.Int("avro", 0, "only write orders in Avro, with this schema id")
-	lz4         = flag.Bool("lz4", false, "with -avro: compress the batches")
-	windows     = flag.Bool("windows", false, "run until the input ends, and measure acknowledgements between its lines")
-	setting     = flag.String("set", "", "only change this setting of the topic")
-	duration    = flag.Duration("for", 5*time.Second, "how long to produce")
-	leadIn      = flag.Duration("lead-in", 0, "the rate leaves out this much at the start of -for")
+	brokers    = flag.String("brokers", "127.0.0.1:9092", "addresses of the brokers, separated by commas")
+	topic      = flag.String("topic", "load", "name of the topic")
+	create     = flag.Bool("create", false, "only create the topic")
+	remove     = flag.Bool("delete", false, "only delete the topic")
+	count      = flag.Bool("count", false, "only print the sum of the end offsets")
+	partitions = flag.Int("partitions", 100, "partitions of the topic")
+	replicas   = flag.Int("replicas", 3, "replicas of a new topic")
+	size       = flag.Int("size", 1024, "size of a value, in bytes")
+	content    = flag.String("content", "json", "what values consist of: json or random")
+	rate       = flag.Int("rate", 0, "records per second; 0 means as many as possible")
+	backlog    = flag.Int("backlog", 16, "MiB that may be unacknowledged; a deeper backlog makes the batches larger")
+	batchBytes = flag.Int("batch", 1000012, "largest batch, in bytes")
+	fill       = flag.Int("fill", 0, "only write this many records")
+	readCount  = flag.Int("read", 0, "only read this many records, from the start")
+	inGroup    = flag.Bool("in-group", false, "with -read: as the member of a new group, which commits and leaves")
+	fetchCount = flag.Int("fetch", 0, "like -read, from one broker and partition, without decoding the records")
+	keys       = flag.Int("keys", 0, "with -fill: choose each key at random among this many; 0 means that all differ")
+	avroID     = flag.Int("avro", 0, "only write orders in Avro, with this schema id")
+	lz4        = flag.Bool("lz4", false, "with -avro: compress the batches")
+	windows    = flag.Bool("windows", false, "run until the input ends, and measure acknowledgements between its lines")
+	setting    = flag.String("set", "", "only change this setting of the topic")
+	duration   = flag.Duration("for", 5*time.Second, "how long to produce")
+	leadIn     = flag.Duration("lead-in", 0, "the rate leaves out this much at the start of -for")
 )
 
 func main() {
@@ -91,8 +89,6 @@ func main() {
 		fetchBatches()
 	case *fill > 0:
 		fillTopic()
-	case *transactors > 0:
-		measureTransactions(ctx)
 	case *avroID > 0:
 		measureAvro(ctx)
 	case *windows:

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/binary"
 	"fmt"
 	"log"
 	"math/rand/v2"
@@ -12,27 +11,21 @@ import (
 const poolBytes = 1 << 20
 
 // values returns a source of values. Their content matters, because Highwater's journal compresses while the disk is slow.
-// All but random values are cut from a pool, so that making them costs the client next to nothing.
+// Values of JSON are cut from a pool, so that making them costs the client next to nothing.
 func values(content string, size int) func() []byte {
 	if content == "random" {
 		return randomValues(size)
 	}
+	if content != "json" {
+		log.Fatalf("-content must be json or random, not %q", content)
+	}
 	var pool []byte
 	for len(pool) < poolBytes+size {
-		switch content {
-		case "json":
-			pool = appendOrder(pool)
-		case "repeated":
-			pool = binary.LittleEndian.AppendUint64(pool, rand.Uint64())
-		default:
-			log.Fatalf("-content must be json, random or repeated, not %q", content)
-		}
+		pool = appendOrder(pool)
 	}
 	position := 0
 	return func() []byte {
-		if content != "repeated" {
-			position = (position + size) % poolBytes
-		}
+		position = (position + size) % poolBytes
 		return slices.Clone(pool[position:][:size])
 	}
 }
