@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from .measurement import SIZES, Turns, heading, kafka_load, latency, queue_load, row, warmed_up
 from .servers import Cluster, Servers
@@ -14,6 +14,8 @@ WORKLOADS = [(100, 100), (100, 1024), (1, 1024)]
 MANY_PARTITIONS = [(1000, 100), (1000, 1024)]
 # A burst of 5 s fits into the page cache, so Kafka does not touch the disk during it.
 SUSTAINED = ["-for=13s", "-lead-in=3s"]
+# The settings of Highwater's topic and of Kafka's. The last one is Kafka's default: it never syncs.
+EQUAL_DURABILITY = [("durability=fsync", "flush.messages=1"), ("durability=memory", f"flush.messages={2**63 - 1}")]
 FANOUT_QUEUES = 200
 
 
@@ -22,8 +24,17 @@ def busy_partitions(servers: Servers, rounds: int) -> Iterator[str]:
     steady = measured(clusters, rounds, 100, "-rate=1000")
     yield heading("partitions", "values", "records/s", "to Kafka", "CPU time to Kafka")
     for partitions, size in sorted([*WORKLOADS, MANY_PARTITIONS[0]]):
-        yield rates(partitions, size, measured(clusters, rounds, partitions, "-size", size, *SUSTAINED))
+        yield row(*rates(partitions, size, measured(clusters, rounds, partitions, "-size", size, *SUSTAINED)))
     yield from latency("at 1,000 records/s over 100 partitions", ["to Kafka"], steady)
+
+
+def equal_durability(servers: Servers, rounds: int) -> Iterator[str]:
+    clusters = warm_clusters(servers)
+    yield heading("Highwater", "Kafka", "partitions", "values", "records/s", "to Kafka", "CPU time to Kafka")
+    for settings in EQUAL_DURABILITY:
+        for partitions, size in sorted(WORKLOADS):
+            turns = measured(clusters, rounds, partitions, "-size", size, *SUSTAINED, settings=settings)
+            yield row(*(f"`{setting}`" for setting in settings), *rates(partitions, size, turns))
 
 
 def warm_clusters(servers: Servers) -> list[Cluster]:
@@ -38,22 +49,25 @@ def bursts(servers: Servers, rounds: int) -> Iterator[str]:
     steady = measured(clusters, rounds, 100, "-rate=1000")
     yield heading("partitions", "values", "records/s", *others, "CPU time to Kafka")
     for partitions, size in sorted(WORKLOADS + MANY_PARTITIONS):
-        yield rates(partitions, size, measured(clusters, rounds, partitions, "-size", size))
+        yield row(*rates(partitions, size, measured(clusters, rounds, partitions, "-size", size)))
     yield from latency("at 1,000 records/s over 100 partitions", others, steady)
 
 
-def measured(clusters: list[Cluster], rounds: int, partitions: int, *options: object) -> Turns:
+def measured(clusters: list[Cluster], rounds: int, partitions: int, *options: object, settings: Sequence[str] = ()) -> Turns:
+    """`settings` has a setting for the topic of each cluster, or none at all."""
     load = functools.partial(kafka_load, f"busy-{time.monotonic_ns()}")
     for cluster in clusters:
         load(cluster, "-create", "-partitions", partitions)
+    for cluster, setting in zip(clusters, settings):
+        load(cluster, "-set", setting)
     turns = Turns(clusters, lambda cluster: load(cluster, *options), rounds)
     for cluster in clusters:
         load(cluster, "-delete")
     return turns
 
 
-def rates(partitions: int, size: int, turns: Turns) -> str:
-    return row(f"{partitions:,}", f"{SIZES[size]} of JSON", turns.ours("rate"), *turns.ratios("rate"), turns.ratio("cpu_us"))
+def rates(partitions: int, size: int, turns: Turns) -> list[str]:
+    return [f"{partitions:,}", f"{SIZES[size]} of JSON", turns.ours("rate"), *turns.ratios("rate"), turns.ratio("cpu_us")]
 
 
 def fanout(servers: Servers, rounds: int) -> Iterator[str]:

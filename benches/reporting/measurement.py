@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import time
 from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
 from statistics import median
 from typing import TypeVar
 
-from harness import Failure
-
-from .servers import Cluster, Servers, joined
+from .servers import Cluster, Servers
 from .tools import load_generator, record_load_generator, run
 
+# The load generator in Rust. Cargo builds it, so it is beside the binary of the nodes.
+CLIENT_LOAD = "client-load"
 SIZES = {100: "100 B", 1024: "1 KiB"}
 # A new Kafka broker gets faster for about a minute, while the JVM compiles its code.
 KAFKA_WARM_UP = "60s"
@@ -48,31 +48,9 @@ class Turns:
         return [self.ratio(figure, other) for other in range(1, len(self._rounds[0]))]
 
 
-class Comparison:
-    """The results of `compare` for one workload and one size of values. Systems have the names that it prints."""
-
-    def __init__(self, servers: Servers, highwater: Cluster, rounds: int, *options: object) -> None:
-        self._output = run(
-            servers.programs / "compare", *cluster_options("highwater", highwater, "grpc"), "--replicas", len(highwater.pids),
-            "--rounds", rounds, "--directory", servers.folder, *options,
-        )
-
-    def rate(self, ours: str) -> str:
-        return rounded(float(self._find(rf"\d  {re.escape(ours)}: [a-z ]+(\d+)")[1]))
-
-    def ratio(self, ours: str, theirs: str, figure: str = "records/s") -> str:
-        found = self._find(rf"\d  {re.escape(ours)}: .* / {re.escape(theirs)}: .*\n.*{figure} ([\d.]+)( \[.*?\])?")
-        return f"{found[1]}x{found[2] or ''}"
-
-    def _find(self, pattern: str) -> re.Match[str]:
-        if found := re.search(pattern, self._output):
-            return found
-        raise Failure(f"the output of compare lacks {pattern}:\n{self._output}")
-
-
-def cluster_options(name: str, cluster: Cluster, protocol: str) -> list[object]:
-    """Returns the options that name a cluster to `compare`."""
-    return [f"--{name}", cluster.addresses(protocol), f"--{name}-pids", joined(cluster.pids)]
+def builds(servers: Servers) -> dict[str, Path | None]:
+    """Returns the name of each build, and its `binary` for `Servers`."""
+    return {"Highwater": None, "baseline": servers.baseline} if servers.baseline else {"Highwater": None}
 
 
 def order_of_turns(systems: int, round_number: int) -> list[int]:
@@ -141,6 +119,15 @@ def queue_load(cluster: Cluster, *options: object) -> str:
 def record_load(topic: str, cluster: Cluster, *options: object) -> str:
     protocol = "nats" if "nats" in cluster.ports else "grpc"
     return run(record_load_generator(), f"-{protocol}", cluster.addresses(protocol), "-topic", topic, *options)
+
+
+def client_load(servers: Servers, topic: str, cluster: Cluster, *options: object) -> str:
+    return run(servers.programs / CLIENT_LOAD, *client_load_command(servers, topic, cluster, *options)[1:])
+
+
+def client_load_command(servers: Servers, topic: str, cluster: Cluster, *options: object) -> list[object]:
+    login = ["--profile", cluster.profile] if cluster.profile else []
+    return [servers.programs / CLIENT_LOAD, "--servers", cluster.addresses("grpc"), "--topic", topic, *login, *options]
 
 
 def idle_state(cluster: Cluster, mode: str, count: int, partitions: int = 1, topic: str = "idle") -> None:

@@ -37,6 +37,13 @@ class Cluster:
     def addresses(self, protocol: str) -> str:
         return joined(f"127.0.0.1:{port}" for port in self.ports[protocol])
 
+    def create_topic(self, topic: str, partitions: int, durability: str = "fsync") -> None:
+        """Creates a topic with a replica on each Highwater node, and waits until its partitions have leaders."""
+        assert self.nodes
+        layout = ["--partitions", partitions, "--replication-factor", len(self.pids)]
+        self.nodes.run("topic create", topic, *layout, f"--config=durability={durability}")
+        self.nodes.wait_until_healthy()
+
     def cpu_seconds(self) -> float:
         """Reads the clocks that clock_getcpuclockid names on Linux. The ticks in /proc are too coarse for a reader."""
         return sum(time.clock_gettime(~pid << 3 | 2) for pid in self.pids)

@@ -7,23 +7,26 @@ import re
 import socket
 import time
 from collections.abc import Callable, Iterator
+from itertools import product
 
 from .bucket import bucket
 from .bucket_requests import bucket_requests
-from .busy_partitions import bursts, busy_partitions, fanout
+from .busy_partitions import bursts, busy_partitions, equal_durability, fanout
 from .churn import churn
 from .compaction import compaction
 from .direct_writes import direct_writes
 from .disturbances import disturbances
+from .failover import failover
 from .growth import growth
 from .grpc_stubs import CONFLUENT_KAFKA_VERSION, grpc_stubs
 from .idle_clients import idle_clients
+from .idle_partitions import idle_partitions
 from .keys import keys
 from .large_cluster import large_cluster
 from .lengths import Lengths
 from .limited_disks import limited_disks
 from .many_queues import many_queues
-from .measurement import SIZES, Comparison, Turns, cluster_options, heading, latency, queue_load, rounded, row, warmed_up
+from .measurement import SIZES, Turns, client_load, heading, latency, queue_load, rounded, row
 from .memory_limit import memory_limit
 from .move import move
 from .node_replacement import node_replacement
@@ -33,53 +36,32 @@ from .round_trip import round_trip
 from .schemas import schemas
 from .serial_stage import serial_stage
 from .servers import Cluster, Servers
-from .tools import KAFKA_VERSION, NATS_VERSION, kafka_tools, load_generator
+from .tools import KAFKA_VERSION, NATS_VERSION, load_generator, run
 
-RUST, JAVA = "Highwater, fsync", "Highwater, fsync, Kafka's client"
-KAFKA, FLUSHING_KAFKA = "Kafka, acks=all", "Kafka, acks=all, flush.messages=1"
-CLIENTS = {JAVA: "Java", RUST: "Rust"}
+CLIENTS_AND_MESSAGES = [(1, 2000), (16, 16_000)]
+# 192 MiB in values of 1 KiB.
+TLS_RECORDS = 192 << 10
 IDLE_QUEUES, SETTLE_SECONDS, IDLE_SECONDS = 5000, 20, 20
 # RabbitMQ is the machine's own, so `queues` asks it for its version.
 OTHER_SYSTEMS = f"Kafka {KAFKA_VERSION}, NATS {NATS_VERSION} and confluent-kafka {CONFLUENT_KAFKA_VERSION}"
-
-
-def kafka(servers: Servers, rounds: int) -> Iterator[str]:
-    clusters = [servers.highwater(3), warmed_up(servers.kafka(3))]
-    yield heading("nodes", "workload", "client", "records/s", "to Kafka", "CPU time to Kafka", "to Kafka that syncs")
-    yield from one_partition(servers, clusters, rounds, "batches")
-    servers.stop()
-    clusters = [servers.highwater(1), warmed_up(servers.kafka(1))]
-    for workload in ["batches", "reading"]:
-        yield from one_partition(servers, clusters, rounds, workload)
-
-
-def one_partition(servers: Servers, clusters: list[Cluster], rounds: int, workload: str) -> Iterator[str]:
-    ours, theirs = clusters
-    result = Comparison(
-        servers, ours, rounds, *cluster_options("kafka", theirs, "kafka"), "--highwater-kafka", ours.addresses("kafka"),
-        "--kafka-tools", kafka_tools(), "--workloads", workload, "--sizes=1024", "--warm-ups=1", "--mebibytes=96",
-        "--read-mebibytes=512",
-    )
-    for system, client in CLIENTS.items():
-        action, synced = ("write", result.ratio(system, FLUSHING_KAFKA)) if workload == "batches" else ("read", "")
-        ratios = [result.ratio(system, KAFKA), result.ratio(system, KAFKA, "CPU"), synced]
-        yield row(len(ours.pids), action, client, result.rate(system), *ratios)
 
 
 def nats(servers: Servers, rounds: int) -> Iterator[str]:
     yield heading("nodes", "clients", "`durability`", "messages/s", "to NATS", "CPU time to NATS")
     for nodes in [1, 3]:
         ours, theirs = servers.highwater(nodes), servers.nats(nodes)
-        for clients, messages in [(1, 2000), (16, 16_000)]:
-            result = Comparison(
-                servers, ours, rounds, *cluster_options("nats", theirs, "nats"), "--nats-tools", load_generator("nats-load"),
-                "--workloads=clients", "--sizes=100", "--warm-ups=1", "--durability=both", "--callers", clients,
-                "--singles", messages,
-            )
-            for durability in ["memory", "fsync"]:
-                system = f"Highwater, {durability}"
-                ratios = [result.ratio(system, "NATS"), result.ratio(system, "NATS", "CPU")]
-                yield row(nodes, clients, f"`{durability}`", result.rate(system), *ratios)
+        for (clients, messages), durability in product(CLIENTS_AND_MESSAGES, ["memory", "fsync"]):
+            topic = f"{durability}-{clients}"
+            ours.create_topic(topic, 1, durability)
+
+            def load(cluster: Cluster) -> str:
+                if cluster is ours:
+                    return client_load(servers, topic, cluster, "--size=100", "clients", clients, messages)
+                options = ["-replicas", nodes, "-size=100", "-clients", clients, "-msgs", messages]
+                return run(load_generator("nats-load"), "-server", cluster.addresses("nats"), *options)
+
+            turns = Turns([ours, theirs], load, rounds)
+            yield row(nodes, clients, f"`{durability}`", turns.ours("rate"), turns.ratio("rate"), turns.ratio("cpu_us"))
         servers.stop()
 
 
@@ -116,27 +98,28 @@ def idle_queues(servers: Servers, _rounds: int) -> Iterator[str]:
     yield row(f"{IDLE_QUEUES:,}", rounded(declared), f"{busy:.0%} of a core", f"{rounded(cluster.private_mebibytes())} MiB")
 
 
-def tls(servers: Servers, rounds: int) -> Iterator[str]:
-    secure, plain = servers.highwater(3, tls=True), servers.highwater(3)
-    result = Comparison(
-        servers, secure, rounds, "--profile", secure.profile, *cluster_options("baseline", plain, "grpc"),
-        "--workloads=batches", "--sizes=1024", "--warm-ups=1",
-    )
+def tls(servers: Servers, lengths: Lengths) -> Iterator[str]:
+    records, rounds = (100, 1) if lengths.is_short else (TLS_RECORDS, lengths.rounds)
+    clusters = [servers.highwater(3, tls=True), servers.highwater(3)]
+    for cluster in clusters:
+        cluster.create_topic("batches", 1)
+    turns = Turns(clusters, lambda cluster: client_load(servers, "batches", cluster, "--size=1024", "batches", records), rounds)
     yield heading("records/s", "to Highwater without TLS", "CPU time to Highwater without TLS")
-    yield row(result.rate(RUST), *(result.ratio(RUST, "baseline, fsync", figure) for figure in ["records/s", "CPU"]))
+    yield row(turns.ours("rate"), turns.ratio("rate"), turns.ratio("cpu_us"))
 
 
 TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
-    "busy-partitions": busy_partitions, "bursts": bursts, "fanout": fanout, "kafka": kafka, "nats": nats, "queues": queues,
-    "idle-queues": idle_queues, "tls": tls, "compaction": compaction, "bucket": bucket, "bucket-requests": bucket_requests,
-    "memory-limit": memory_limit, "limited-disks": limited_disks, "direct-writes": direct_writes, "grpc": grpc_stubs,
+    "busy-partitions": busy_partitions, "bursts": bursts, "equal-durability": equal_durability, "fanout": fanout,
+    "nats": nats, "queues": queues, "idle-queues": idle_queues, "compaction": compaction, "bucket": bucket,
+    "bucket-requests": bucket_requests, "memory-limit": memory_limit, "limited-disks": limited_disks,
+    "direct-writes": direct_writes, "grpc": grpc_stubs,
 }
 WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "schemas": schemas,
     "ordered-queues": ordered_queues, "many-queues": many_queues, "growth": growth, "disturbances": disturbances,
     "idle-clients": idle_clients, "serial-stage": serial_stage, "large-cluster": large_cluster, "churn": churn,
-    "keys": keys, "poll-backlog": poll_backlog, "move": move,
+    "keys": keys, "poll-backlog": poll_backlog, "move": move, "tls": tls, "failover": failover, "idle-partitions": idle_partitions,
 }
 # These take as long as all others together.
 ONLY_BY_NAME = {"large-cluster", "churn"}
-NEED_COMPARE = {"kafka", "nats", "tls"}
+NEED_CLIENT_LOAD = {"nats", "tls", "failover", "idle-partitions"}
