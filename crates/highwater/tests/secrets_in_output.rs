@@ -1,6 +1,6 @@
 //! Verifies that passwords and private keys never appear in logs or in the output of commands. The test enables
 //! all log messages, and uses the secrets in every phase of a cluster's life.
-//! `crates/server/tests/secrets_in_logs.rs` covers tokens and credentials.
+//! `crates/server/tests/access/secrets_in_logs.rs` covers tokens and credentials.
 
 use std::fs;
 use std::path::Path;

@@ -316,6 +316,21 @@ fn every_test_file_belongs_to_a_test_program() {
                 forgotten.push(path.display().to_string());
             }
         }
+        let tests = main.parent().expect("a folder");
+        for (path, _) in sources.iter().filter(|(path, _)| path.ancestors().nth(2) == Some(tests)) {
+            let name = path.file_stem().expect("a file").to_string_lossy();
+            let subject = path.parent().expect("a folder").with_extension("rs");
+            let is_left_out = |(other, text): &(PathBuf, String)| {
+                *other == subject && !text.contains(&format!("mod {name};"))
+            };
+            if sources.iter().any(is_left_out) {
+                forgotten.push(path.display().to_string());
+            }
+        }
     }
-    assert!(forgotten.is_empty(), "add these files to their tests/main.rs:\n  {}", forgotten.join("\n  "));
+    assert!(
+        forgotten.is_empty(),
+        "add these files to their tests/main.rs, or to their subject:\n  {}",
+        forgotten.join("\n  ")
+    );
 }

@@ -222,7 +222,7 @@ async fn the_documented_metrics_match_a_running_node() {
     assert!(
         written == shown,
         "docs/monitoring.md does not list what a node shows. Write the list anew:\n  \
-         UPDATE_METRICS=1 cargo test -p highwater-server --test server metrics::\n\n{shown}"
+         UPDATE_METRICS=1 cargo test -p highwater-server --test server cluster::metrics::\n\n{shown}"
     );
 }
 

@@ -15,7 +15,7 @@ use highwater_server::NodeConfig;
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::amqp_failover::cluster;
+use crate::amqp::failover::cluster;
 use crate::support::clusters::leader;
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
 use crate::support::{TestNode, code, once_led, three_nodes, until_healthy, values};

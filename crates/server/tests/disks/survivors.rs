@@ -9,7 +9,7 @@ use highwater_storage::disk::{Disk as _, SimDisk};
 use tokio::time::sleep;
 use tonic::Status;
 
-use crate::replaced_disks::{consent_to_replace, lead_on, lose_disk, replace, status};
+use crate::disks::replaced_disks::{consent_to_replace, lead_on, lose_disk, replace, status};
 use crate::support::simulated::{Simulated, seeded};
 use crate::support::simulated_cluster::SimulatedCluster;
 use crate::support::{append_at, code, describe, until_healthy_at, values};

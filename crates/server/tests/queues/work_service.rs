@@ -7,7 +7,7 @@ use highwater_server::NodeConfig;
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::amqp_failover::{cluster, coordinator};
+use crate::amqp::failover::{cluster, coordinator};
 use crate::support::simulated::{Simulated, live};
 use crate::support::work_queues::{Queues, create, describe, put, queues, until_length};
 use crate::support::{AnyNode, TestNode};

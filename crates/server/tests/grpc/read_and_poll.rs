@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep};
 use tonic::Status;
 use tonic::transport::Channel;
 
-use crate::quarantine::node_with_a_damaged_partition;
+use crate::disks::quarantine::node_with_a_damaged_partition;
 use crate::support::clusters::leader;
 use crate::support::group_sessions::{Session, start};
 use crate::support::secure_node::{ADMIN, Client, SecureNode};

@@ -2,7 +2,7 @@
 //! keep working, new clients can still log in, no leader changes, and memory use stays bounded.
 //!
 //! The test measures the memory of its process, so it runs in a process of its own. The long form has
-//! ten thousand strangers: see CONTRIBUTING.md.
+//! ten thousand strangers: see tests/README.md.
 
 use std::net::SocketAddr;
 use std::process::Command;

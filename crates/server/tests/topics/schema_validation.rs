@@ -13,10 +13,10 @@ use highwater_records::{BatchBuilder, Compression};
 use highwater_server::NodeConfig;
 use highwater_types::TimestampMs;
 
-use crate::schemas::{record, register};
 use crate::support::amqp_client::{AmqpClient, with_amqp};
 use crate::support::kafka_client::KafkaClient;
 use crate::support::{TestNode, produce, values, with_kafka};
+use crate::topics::schemas::{record, register};
 
 /// Schema 1, and the amount 1.
 const GOOD: &str = "\0\0\0\0\x01\x02";

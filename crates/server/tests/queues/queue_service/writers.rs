@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tonic::Code;
 
-use crate::amqp_failover::cluster;
+use crate::amqp::failover::cluster;
 use crate::support::amqp_client::{AmqpClient, with_amqp};
 use crate::support::clusters::leader;
 use crate::support::work_queues::{Taker, body, create, queues, until_length};
