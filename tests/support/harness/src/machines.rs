@@ -3,11 +3,10 @@
 use std::ffi::OsStr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
-use std::process::Command;
 
 use highwater_launcher::NodeAddresses;
 
-use crate::{Folder, Process, ProcessError, TestNode, free_address};
+use crate::{Folder, TestNode, free_address};
 
 /// One machine for each node. Node ids start at 1. The caller owns the processes, so it can kill a node and start it
 /// again with other options or another build.
@@ -20,14 +19,9 @@ pub struct Machines {
 impl Machines {
     /// Prepares `count` machines in a new folder.
     pub fn new(count: usize) -> Self {
-        Self::in_folder(Folder::new(), count)
-    }
-
-    /// Prepares `count` machines in the given folder.
-    pub fn in_folder(folder: Folder, count: usize) -> Self {
         let addresses =
             |_| NodeAddresses { grpc: free_address(), peer: free_address(), http: free_address(), kafka: None };
-        let machines = Self { folder, addresses: (0..count).map(addresses).collect() };
+        let machines = Self { folder: Folder::new(), addresses: (0..count).map(addresses).collect() };
         for id in machines.ids() {
             std::fs::create_dir(machines.disk(id)).expect("the folder is writable");
         }
@@ -37,11 +31,6 @@ impl Machines {
     /// Returns the ids of all nodes.
     pub fn ids(&self) -> RangeInclusive<usize> {
         1..=self.addresses.len()
-    }
-
-    /// Returns the addresses of all nodes, in the order of their ids.
-    pub fn addresses(&self) -> &[NodeAddresses] {
-        &self.addresses
     }
 
     /// Returns the address at which clients reach a node.
@@ -88,14 +77,6 @@ impl Machines {
     pub fn voter(&self, binary: impl AsRef<OsStr>, id: usize) -> TestNode {
         let voters = [1, 2, 3].map(|voter| format!("{voter}@{}", self.grpc(voter)));
         self.node(binary, id).option("--cluster-first-voters", voters.join(","))
-    }
-
-    /// Runs `command` as a node, without waiting for it. All processes of the node append to the same log.
-    ///
-    /// # Errors
-    /// Returns an error if the program cannot be run.
-    pub fn start(&self, id: usize, command: &mut Command) -> Result<Process, ProcessError> {
-        Process::start(command, &self.log(id))
     }
 
     fn log(&self, id: usize) -> PathBuf {

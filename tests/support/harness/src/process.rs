@@ -2,20 +2,16 @@
 //! [`PATIENCE`](crate::PATIENCE).
 
 use std::ffi::OsStr;
-use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output};
 use std::time::Duration;
 use std::{fs, io};
 
-use highwater_launcher::{NodeProcess, is_ready, remove_inherited_settings};
+use highwater_launcher::{NodeProcess, remove_inherited_settings};
 
 use crate::waiting::GLANCE_INTERVAL;
 use crate::{Folder, LOG_LINES, TimedOut, Wait};
-
-/// Interval between readiness checks. It is the resolution of the start times that the benchmarks report.
-const READY_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A child process, killed on drop. It adds waits to a [`NodeProcess`], and has all of its methods.
 #[derive(Debug)]
@@ -105,8 +101,26 @@ impl Process {
     ///
     /// # Errors
     /// Returns an error if the process exits first, or at the time limit.
-    pub fn wait_for<T>(&mut self, what: &str, look: impl FnMut(&Self) -> Option<T>) -> Result<T, ProcessError> {
-        self.watch(what, GLANCE_INTERVAL, look)
+    pub fn wait_for<T>(
+        &mut self,
+        what: &str,
+        mut look: impl FnMut(&Self) -> Option<T>,
+    ) -> Result<T, ProcessError> {
+        let wait = Wait::new(what).every(GLANCE_INTERVAL);
+        loop {
+            // The status comes first, so that the last look sees all that the process did before it exited.
+            let status = self.process.exit_status().map_err(failed("watching a process".to_owned()))?;
+            if let Some(found) = look(self) {
+                return Ok(found);
+            }
+            if let Some(status) = status {
+                let log = self.process.log_tail(LOG_LINES);
+                return Err(ProcessError::Ended { what: what.to_owned(), status, log });
+            }
+            if let Err(source) = wait.pause_thread() {
+                return Err(ProcessError::TimedOut { source, log: self.process.log_tail(LOG_LINES) });
+            }
+        }
     }
 
     /// Blocks until the standard output contains `text`.
@@ -115,14 +129,6 @@ impl Process {
     /// See [`Process::wait_for`].
     pub fn wait_until_printed(&mut self, text: &str) -> Result<(), ProcessError> {
         self.wait_for(&format!("it prints {text:?}"), |process| process.stdout().contains(text).then_some(()))
-    }
-
-    /// Blocks until the node's HTTP listener reports that the node is ready.
-    ///
-    /// # Errors
-    /// See [`Process::wait_for`].
-    pub fn wait_until_ready(&mut self, http: SocketAddr) -> Result<(), ProcessError> {
-        self.watch("the node is ready", READY_INTERVAL, |_| is_ready(http).then_some(()))
     }
 
     /// Blocks until the process exits.
@@ -143,29 +149,6 @@ impl Process {
     pub fn stop(&mut self, signal: &str) -> Result<ExitStatus, ProcessError> {
         self.process.signal(signal).map_err(failed(format!("sending SIG{signal}")))?;
         self.wait_until_ended()
-    }
-
-    fn watch<T>(
-        &mut self,
-        what: &str,
-        interval: Duration,
-        mut look: impl FnMut(&Self) -> Option<T>,
-    ) -> Result<T, ProcessError> {
-        let wait = Wait::new(what).every(interval);
-        loop {
-            // The status comes first, so that the last look sees all that the process did before it exited.
-            let status = self.process.exit_status().map_err(failed("watching a process".to_owned()))?;
-            if let Some(found) = look(self) {
-                return Ok(found);
-            }
-            if let Some(status) = status {
-                let log = self.process.log_tail(LOG_LINES);
-                return Err(ProcessError::Ended { what: what.to_owned(), status, log });
-            }
-            if let Err(source) = wait.pause_thread() {
-                return Err(ProcessError::TimedOut { source, log: self.process.log_tail(LOG_LINES) });
-            }
-        }
     }
 }
 
