@@ -163,9 +163,9 @@ pub enum Mutant {
     PointerIntoDeletedSegment,
     /// A start truncates segments before its checkpoint has replaced the pointers into them (R28).
     CutBeforeCopied,
-    /// An ordered queue delivers a message although an earlier one with its key is unfinished (K1).
+    /// An ordered queue delivers a message although an earlier one with its key is unfinished (Q1).
     KeyOvertaken,
-    /// A new coordinator of an ordered queue does not know who holds which message (K2).
+    /// A new coordinator of an ordered queue does not know who holds which message (Q2).
     AssignmentsForgotten,
     /// In an ordered queue, a repeated outcome also ends the next delivery of its message.
     OutcomeUnfenced,

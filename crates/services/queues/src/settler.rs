@@ -224,7 +224,7 @@ pub(crate) struct Settler {
     pub(crate) takes_one: bool,
     /// Whether the consumer requests messages before its client has a place for them.
     pub(crate) reads_ahead: bool,
-    /// Whether the queue is ordered by key. The next message of a key then waits for each outcome (K4).
+    /// Whether the queue is ordered by key. The next message of a key then waits for each outcome (Q4).
     pub(crate) is_ordered: bool,
     /// Receives the deliveries in the responses. Closed when the consumer needs no more.
     pub(crate) taken: mpsc::Sender<Taken>,

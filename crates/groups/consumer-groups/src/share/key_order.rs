@@ -1,5 +1,5 @@
 //! The unfinished records of an ordered queue, in one line for each key. Only the first record of a line, its *head*,
-//! may be delivered (K1). Not replicated: a new coordinator reads the keys again, from the oldest record on.
+//! may be delivered (Q1). Not replicated: a new coordinator reads the keys again, from the oldest record on.
 //!
 //! Invariant: `keys` contains exactly the unfinished records below `end`, and `lines` those of them with a key.
 

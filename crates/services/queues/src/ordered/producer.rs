@@ -1,4 +1,4 @@
-//! Stores the messages of ordered queues as an idempotent producer (K3). The queue's leader then refuses a batch that
+//! Stores the messages of ordered queues as an idempotent producer (Q3). The queue's leader then refuses a batch that
 //! overtakes an earlier one, and recognizes one that is sent again.
 
 use std::time::Duration;

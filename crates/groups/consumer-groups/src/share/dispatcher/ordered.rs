@@ -16,7 +16,7 @@ use crate::ids::MemberId;
 use crate::share::{Assignment, KeyHash, Ledger, PartitionLog, ShareGroup, ShareJoin};
 
 impl Dispatcher {
-    /// Lets consumers hold what earlier coordinators have assigned to them, until they join or their sessions end (K2).
+    /// Lets consumers hold what earlier coordinators have assigned to them, until they join or their sessions end (Q2).
     pub(super) fn hold_assigned(&mut self, partition: PartitionId, ledger: &Ledger) {
         let Some(deliveries) = self.partitions.get_mut(&partition) else { return };
         for (offset, assignment) in ledger.assignments().iter().filter(|_| !mutant!(AssignmentsForgotten)) {
