@@ -5,7 +5,6 @@ use std::ffi::OsStr;
 use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output};
-use std::time::Duration;
 use std::{fs, io};
 
 use highwater_launcher::{NodeProcess, remove_inherited_settings};
