@@ -217,7 +217,7 @@ fn code_hint(code: ErrorCode) -> Option<&'static str> {
              whether too many nodes are down"
         }
         ErrorCode::NoSpace => {
-            "`highwater cluster status` says which disk lacks space or inodes; the node accepts records again once it has them"
+            "`highwater cluster status` says which disk lacks space or inodes; the node resumes automatically once it has them"
         }
         _ => return None,
     })
