@@ -7,12 +7,12 @@ from harness import wait_for
 from http_api.api import Api
 
 
-def next_records(api: Api, topic: str, token: str = "") -> dict[str, Any]:
+def next_records(api: Api, topic: str, token: str = "", max_records: int = 1) -> dict[str, Any]:
     """Polls in the group that has the topic's name, until a response has records."""
     name, page = topic.split("/")[2], {"token": token}
 
     def poll() -> bool:
-        page.update(api.post(f"/groups/{name}/poll", topics=[name], token=page["token"], max_records=1))
+        page.update(api.post(f"/groups/{name}/poll", topics=[name], token=page["token"], max_records=max_records))
         return bool(page["records"])
 
     wait_for("a poll has records", poll)
@@ -31,6 +31,20 @@ def test_the_next_member_continues_after_what_was_committed(api, topic):
     again = next_records(api, topic)
     assert again["records"] == second["records"]
     api.post(f"/groups/{name}/commit", token=again["token"], leave=True)
+    assert next_records(api, topic)["records"][0]["value"] == "c"
+
+
+def test_a_member_commits_a_part_of_a_page_while_it_goes_on_and_when_it_leaves(api, topic):
+    name = topic.split("/")[2]
+    api.write(topic, "abc", partition=1)
+    token = next_records(api, topic, max_records=3)["token"]
+
+    def commit(offset: int, **more: bool) -> dict[str, Any]:
+        offsets = [{"topic": name, "partition": 1, "offset": offset}]
+        return api.post(f"/groups/{name}/commit", token=token, offsets=offsets, abandon=True, **more)
+
+    assert commit(1, renew=True) == {"is_partial": True, "should_poll": False}
+    commit(2, leave=True)
     assert next_records(api, topic)["records"][0]["value"] == "c"
 
 

@@ -6,18 +6,16 @@ use prost::Message as _;
 
 use crate::v1;
 
-impl Eq for v1::NodeStatus {}
+macro_rules! keep_eq_and_hash {
+    ($($message:ident),*) => {$(
+        impl Eq for v1::$message {}
 
-impl Hash for v1::NodeStatus {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.encode_to_vec().hash(state);
-    }
+        impl Hash for v1::$message {
+            fn hash<H: Hasher>(&self, state: &mut H) {
+                self.encode_to_vec().hash(state);
+            }
+        }
+    )*};
 }
 
-impl Eq for v1::NodeReport {}
-
-impl Hash for v1::NodeReport {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.encode_to_vec().hash(state);
-    }
-}
+keep_eq_and_hash!(CommitRequest, NodeReport, NodeStatus);

@@ -7,6 +7,7 @@
 //! Invariant: a `Poll` responds only after its token's offsets are committed. A partition that the next token lacks
 //! therefore needs no further commit, and the next call can commit, report the release and read at the same time.
 
+mod commit;
 mod member;
 mod owned_partitions;
 mod pace;
@@ -71,48 +72,6 @@ impl ReadSession {
                 limit: PageLimit::of(request.max_message_bytes),
             };
             poll.execute(host).await
-        })
-    }
-
-    /// Commits the records that came with a token. If the future is dropped, the same request can be repeated.
-    pub fn commit_polled(
-        &self,
-        request: v1::CommitRequest,
-    ) -> BoxFuture<'_, Result<v1::CommitResponse, BrokerError>> {
-        Box::pin(async move {
-            request.authorize(self)?;
-            let token = Token::parse(&request.token, &request.group)?;
-            let is_in_transaction = request.transaction.is_some();
-            if is_in_transaction && !token.is_manual {
-                return Err(BrokerError::invalid_request(
-                    "a transaction needs a member that polls with 'manual_commit': this one's next Poll would commit \
-                     the records after an abort too",
-                ));
-            }
-            if request.abandon && (is_in_transaction || !request.leave) {
-                return Err(BrokerError::invalid_request("'abandon' needs 'leave', and no transaction"));
-            }
-            let member = Member::new(self, &token)?;
-            let mut offsets = if request.abandon { Vec::new() } else { token.uncommitted() };
-            // Its transaction has either committed these offsets, or was aborted, and the records must come again.
-            if request.leave
-                && !is_in_transaction
-                && !offsets.is_empty()
-                && member.may_use_transactions().await?
-            {
-                offsets.clear();
-            }
-            if let Err(error) = member.commit(offsets, request.transaction).await {
-                // In a transaction, another member's commit of the same records must not pass for this one's.
-                let may_have_left = is_fenced(&error) && request.leave && !is_in_transaction;
-                if !may_have_left || !member.is_all_committed().await? {
-                    return Err(error);
-                }
-            }
-            if request.leave {
-                member.leave().await?;
-            }
-            Ok(v1::CommitResponse {})
         })
     }
 }

@@ -3,6 +3,7 @@
 mod aborts;
 mod members;
 mod pages;
+mod partial_commits;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -76,9 +77,13 @@ impl Member {
     }
 
     async fn commit(&mut self, request: v1::CommitRequest) -> Result<(), String> {
+        self.answer_to(request).await.map(drop)
+    }
+
+    async fn answer_to(&mut self, request: v1::CommitRequest) -> Result<v1::CommitResponse, String> {
         let (group, token) = (self.request.group.clone(), self.request.token.clone());
         let committed = self.client.commit(v1::CommitRequest { group, token, ..request }).await;
-        committed.map(drop).map_err(|status| code(&status))
+        committed.map(tonic::Response::into_inner).map_err(|status| code(&status))
     }
 }
 

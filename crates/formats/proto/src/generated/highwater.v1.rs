@@ -16557,7 +16557,7 @@ pub struct PollResponse {
     pub held_back: u64,
 }
 /// Records that a member has processed.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CommitRequest {
     /// Name of the group.
     #[prost(string, tag = "1")]
@@ -16571,17 +16571,47 @@ pub struct CommitRequest {
     /// Whether the member then leaves, so that others get its partitions at once. If such a call with a transaction
     /// is repeated, it can fail with UNKNOWN_MEMBER. It is better to end the transaction, and then leave with "abandon".
     ///
-    /// Without "transaction", a member with manual_commit leaves as with "abandon" if it has ever committed in a
-    /// transaction. It also does if one of its user's transactions may have been aborted since the Poll.
+    /// Without "transaction" and "offsets", a member with manual_commit leaves as with "abandon" if it has ever committed
+    /// in a transaction. It also does if one of its user's transactions may have been aborted since the Poll.
     #[prost(bool, tag = "4")]
     pub leave: bool,
-    /// With "leave": commits nothing, so that the next owner gets the records that are not committed yet.
+    /// Commits only "offsets", even if there are none. With "leave", the next owner gets the other records.
     #[prost(bool, tag = "5")]
     pub abandon: bool,
+    /// Commits only a part of the response: in each of these partitions, the records before the offset. The token stays
+    /// valid. Without manual_commit, the next Poll still commits the rest.
+    ///
+    /// Always set "abandon" too. Versions before 0.6 ignore this field and the next, and would otherwise commit all records.
+    #[prost(message, repeated, tag = "6")]
+    pub offsets: ::prost::alloc::vec::Vec<ProcessedOffset>,
+    /// Starts the member's lease again, for a response that takes long to process. Commits only "offsets".
+    #[prost(bool, tag = "7")]
+    pub renew: bool,
+}
+/// How far a member has got in a partition of a response.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProcessedOffset {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Partition index.
+    #[prost(uint32, tag = "2")]
+    pub partition: u32,
+    /// Offset of the last processed record, plus 1. If a partition is named several times, the highest offset counts.
+    #[prost(int64, tag = "3")]
+    pub offset: i64,
 }
 /// The offsets are durable on a majority of the replicas.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CommitResponse {}
+pub struct CommitResponse {
+    /// Whether the node has committed only "offsets". Always false in versions before 0.6.
+    #[prost(bool, tag = "1")]
+    pub is_partial: bool,
+    /// With "renew": the member's partitions have changed, and it should call Poll soon. If it has to give some up, it has
+    /// one more lease for that, which cannot be renewed.
+    #[prost(bool, tag = "2")]
+    pub should_poll: bool,
+}
 /// Generated client implementations.
 pub mod record_service_client {
     #![allow(
@@ -16780,8 +16810,9 @@ pub mod record_service_client {
                 .insert(GrpcMethod::new("highwater.v1.RecordService", "Poll"));
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
-        /// Commits the records of a Poll without asking for more: in a transaction, or to leave the group. Fails with
-        /// FENCED_MEMBER or UNKNOWN_MEMBER if another member may have got the records. A transaction must then be aborted.
+        /// Commits all or some records of a Poll without asking for more: to save progress, in a transaction, or to leave the
+        /// group. Fails with FENCED_MEMBER or UNKNOWN_MEMBER if another member may have got the records. A transaction must
+        /// then be aborted.
         pub async fn commit(
             &mut self,
             request: impl tonic::IntoRequest<super::CommitRequest>,
@@ -16849,8 +16880,9 @@ pub mod record_service_server {
             &self,
             request: tonic::Request<super::PollRequest>,
         ) -> std::result::Result<tonic::Response<super::PollResponse>, tonic::Status>;
-        /// Commits the records of a Poll without asking for more: in a transaction, or to leave the group. Fails with
-        /// FENCED_MEMBER or UNKNOWN_MEMBER if another member may have got the records. A transaction must then be aborted.
+        /// Commits all or some records of a Poll without asking for more: to save progress, in a transaction, or to leave the
+        /// group. Fails with FENCED_MEMBER or UNKNOWN_MEMBER if another member may have got the records. A transaction must
+        /// then be aborted.
         async fn commit(
             &self,
             request: tonic::Request<super::CommitRequest>,

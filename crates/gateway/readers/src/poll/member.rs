@@ -241,10 +241,10 @@ impl<'a> Member<'a> {
         Ok(offsets.into_iter().map(convert).collect())
     }
 
-    /// Returns whether the group is past the records that came with the token.
-    pub(super) async fn is_all_committed(&self) -> Result<bool, BrokerError> {
+    /// Returns whether the group is at or past these offsets.
+    pub(super) async fn is_committed(&self, offsets: Vec<v1::OffsetCommit>) -> Result<bool, BrokerError> {
         let (mut partitions, mut ends) = (Vec::new(), Vec::new());
-        for v1::OffsetCommit { topic, topic_id, partition, offset, .. } in self.token.uncommitted() {
+        for v1::OffsetCommit { topic, topic_id, partition, offset, .. } in offsets {
             partitions.push(v1::TopicPartitions { topic, topic_id, partitions: vec![partition] });
             ends.push(offset);
         }
