@@ -1,0 +1,174 @@
+"""A member of a consumer group: which records of its page are finished, and when it commits them.
+
+It polls with `manual_commit`, so a record is committed only after the program has finished it.
+Invariant: committed ≤ finished ≤ handed out ≤ the length of the page.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable, Iterator
+from time import monotonic
+
+from . import v1
+from ._errors import HighwaterError, InvalidRequest, RecordsLost, TransactionAborted, Unavailable, Unsupported, from_detail
+from ._nodes import Nodes, logger
+from ._records import Record, records_of
+from ._stop import Stop
+
+POLL_WAIT_MS = 2000
+# Bounds the work that a crash repeats.
+_COMMIT_SECONDS = 1.0
+# A join that was given up could be executed after the member has left. Its partitions would then wait for a lease.
+_STOP_GRACE_SECONDS = 0.4
+_LEAVE_SECONDS = 10.0
+_LOST_MEMBER = {"FENCED_MEMBER", "UNKNOWN_MEMBER"}
+_OLD_NODE = "a node before version 0.6 commits only whole pages"
+
+
+class Member:
+    def __init__(self, nodes: Nodes, request: v1.PollRequest, stop: Stop, on_error: Callable[[HighwaterError], object] | None) -> None:
+        self.stop = stop
+        self._nodes = nodes
+        self._request = request
+        self._on_error = on_error
+        self._commit_seconds = min(_COMMIT_SECONDS, request.lease_ms / 1000 / 4)
+        self._commit_at = 0.0
+        self._leaving: asyncio.Task[None] | None = None
+        self._has_warned = False
+        self._page: list[Record] = []
+        self._committed = self._finished = self._handed_out = 0
+
+    def records(self) -> Iterator[Record]:
+        """Hands out records until the member has something to tell the group. Asking for the next one finishes a record."""
+        page = self._page
+        while page is self._page and self._finished < len(page) and not self.stop.is_set:
+            self._handed_out = self._finished + 1
+            yield page[self._finished]
+            self._finished = self._handed_out
+            if monotonic() >= self._commit_at:
+                return
+
+    def pages(self) -> Iterator[list[Record]]:
+        self._handed_out = len(self._page)
+        yield self._page[self._finished :]
+        self._finished = self._handed_out
+
+    async def advance(self) -> bool:
+        """Commits what is finished, and waits until there are records. Returns False after a stop."""
+        if not self.stop.is_set:
+            await self.stop.unless_set(self._advance(), _STOP_GRACE_SECONDS)
+        return not self.stop.is_set
+
+    async def leave(self) -> None:
+        """Commits what is finished, and hands the partitions over. Goes on if the caller is cancelled."""
+        self.stop.set()
+        self._leaving = self._leaving or asyncio.create_task(self._leave())
+        await asyncio.shield(self._leaving)
+
+    async def commit_in(self, transaction: v1.TransactionHandle) -> bool:
+        """Adds the records that were handed out to a transaction. Returns whether there were any."""
+        if self._handed_out == self._committed:
+            return False
+        request = self._commit_request(self._handed_out)
+        request.transaction.CopyFrom(transaction)
+        try:
+            await self._nodes.call(request)
+        except HighwaterError as error:
+            if error.code in _LOST_MEMBER:
+                raise TransactionAborted(f"another member may have the consumed records: {error}", error.code) from None
+            if isinstance(error, InvalidRequest) and request.abandon:
+                raise Unsupported(f"{_OLD_NODE}: use one transaction for each of pages()", "UNSUPPORTED") from error
+            raise
+        return True
+
+    def end_transaction(self, is_committed: bool) -> None:
+        if is_committed:
+            self._committed = self._finished = self._handed_out
+        else:
+            self._drop_page()
+
+    def _drop_page(self) -> None:
+        """The next poll starts at the group's offsets."""
+        self._page = []
+        self._committed = self._finished = self._handed_out = 0
+
+    async def _advance(self) -> None:
+        if self._committed < len(self._page):
+            await self._commit()
+        while self._finished == len(self._page) and not self.stop.is_set:
+            await self._poll()
+        self._commit_at = monotonic() + self._commit_seconds
+
+    async def _commit(self) -> None:
+        request = self._commit_request(self._finished)
+        request.renew = request.abandon
+        try:
+            response: v1.CommitResponse = await self._nodes.call(request, timeout=math.inf)
+        except HighwaterError as error:
+            if error.code in _LOST_MEMBER:
+                self._drop_page()
+            elif not (isinstance(error, InvalidRequest) and request.abandon):
+                raise
+            elif not self._has_warned:
+                self._has_warned = True
+                logger.warning("%s, so each page must be finished within one lease: upgrade it, or lower max_records", _OLD_NODE)
+            return
+        self._committed = self._finished
+        if response.should_poll:
+            self._drop_page()
+
+    async def _poll(self) -> None:
+        self._drop_page()
+        polled: v1.PollResponse = await self._nodes.call(self._request, timeout=math.inf)
+        self._request.token = polled.token
+        group = self._request.group
+        if polled.lease_expired:
+            logger.warning("the lease in group %s has expired, so some records may come again; if the handler is slow, raise lease", group)
+        if polled.lost_records:
+            self._report(RecordsLost(
+                f"retention has deleted {polled.lost_records} records before group {group} has read them; "
+                "to go on without them, reset the group's offsets, or pass on_error"
+            ))
+        for error in map(from_detail, polled.errors):
+            if isinstance(error, Unavailable):
+                logger.info("group %s cannot read a partition for now: %s", group, error)
+            else:
+                self._report(error)
+        self._page = records_of(polled.records)
+
+    def _report(self, error: HighwaterError) -> None:
+        if not self._on_error:
+            raise error
+        self._on_error(error)
+
+    async def _leave(self) -> None:
+        if not self._request.token:
+            return
+        try:
+            async with asyncio.timeout(_LEAVE_SECONDS + 1):
+                if self._committed < self._finished == len(self._page):
+                    await self._nodes.call(self._commit_request(self._finished), timeout=_LEAVE_SECONDS)
+                    self._drop_page()
+                request = self._commit_request(self._finished)
+                request.leave = request.abandon = True
+                response: v1.CommitResponse = await self._nodes.call(request, timeout=_LEAVE_SECONDS)
+            if self._committed < self._finished and not response.is_partial:
+                logger.warning("%s, so %d finished records will come again", _OLD_NODE, self._finished - self._committed)
+        except (HighwaterError, TimeoutError) as error:
+            logger.warning(
+                "cannot leave group %s, so up to %d finished records may come again: %r",
+                self._request.group, self._finished - self._committed, error,
+            )
+
+    def _commit_request(self, count: int) -> v1.CommitRequest:
+        """Commits the first records of the page."""
+        assert self._committed <= count <= self._handed_out <= len(self._page)
+        request = v1.CommitRequest(group=self._request.group, token=self._request.token)
+        if count < len(self._page):
+            request.abandon = True
+            ends = {(record.topic, record.partition): record.offset + 1 for record in self._page[self._committed : count]}
+            for (topic, partition), offset in ends.items():
+                request.offsets.add(topic=topic, partition=partition, offset=offset)
+        return request

@@ -1,0 +1,152 @@
+"""What programs write and read, and its conversion from and to the API's messages."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+from . import v1
+
+if TYPE_CHECKING:
+    from opentelemetry.context import Context
+
+try:
+    from opentelemetry import propagate, trace
+
+    _HAS_TRACING = True
+except ImportError:
+    _HAS_TRACING = False
+
+Data = bytes | str
+Headers = Mapping[str, Data | None] | Iterable[tuple[str, Data | None]]
+Start = Literal["earliest", "latest"] | int | datetime
+
+
+class Written(NamedTuple):
+    """Where a record is stored."""
+
+    partition: int
+    offset: int
+
+
+@dataclass(slots=True)
+class Record:
+    """A stored record. A value of `None` is a tombstone."""
+
+    topic: str
+    partition: int
+    offset: int
+    key: bytes | None
+    value: bytes | None
+    headers: list[tuple[str, bytes | None]]
+    timestamp_ms: int | None
+
+    def trace_context(self) -> Context:
+        """Returns the writer's OpenTelemetry context, as the parent for a span."""
+        return _trace_context(self.headers)
+
+
+@dataclass(slots=True)
+class Message:
+    """A message of a queue."""
+
+    body: bytes
+    headers: list[tuple[str, bytes | None]]
+    attempt: int
+    """1 for the first delivery."""
+
+    def trace_context(self) -> Context:
+        """Returns the sender's OpenTelemetry context, as the parent for a span."""
+        return _trace_context(self.headers)
+
+
+@dataclass(slots=True)
+class Page:
+    """Records that were read together."""
+
+    records: list[Record]
+    cursor: str
+    """Continues after these records, also in another process."""
+
+
+@dataclass(slots=True, frozen=True)
+class History:
+    """The records of a key, oldest first. Pass it to `append` as `if_unchanged`."""
+
+    topic: str
+    key: bytes
+    records: list[Record]
+    next_offset: int
+    """The key has no other record before this offset."""
+    cursor: str = field(repr=False)
+
+    @property
+    def value(self) -> bytes | None:
+        """The newest value, or `None` if there is none."""
+        return self.records[-1].value if self.records else None
+
+
+def encoded(data: Data) -> bytes:
+    return data.encode() if isinstance(data, str) else data
+
+
+def new_record(
+    value: Data | None, key: Data | None = None, headers: Headers | None = None,
+    partition: int | None = None, timestamp_ms: int | None = None,
+) -> v1.NewRecord:
+    record = v1.NewRecord(value=value.encode() if isinstance(value, str) else value)
+    # Each argument of a message's constructor costs time, even if it is None.
+    if key is not None:
+        record.key = encoded(key)
+    if partition is not None:
+        record.partition = partition
+    if timestamp_ms is not None:
+        record.timestamp_ms = timestamp_ms
+    if headers or _HAS_TRACING and trace.get_current_span() is not trace.INVALID_SPAN:
+        record.headers.extend(new_headers(headers))
+    return record
+
+
+def new_headers(headers: Headers | None) -> list[v1.Header]:
+    """Adds the current span, unless the caller passes one on."""
+    pairs = list(headers.items() if isinstance(headers, Mapping) else headers or ())
+    if _HAS_TRACING and all(name != "traceparent" for name, _ in pairs):
+        carrier: dict[str, str] = {}
+        propagate.inject(carrier)
+        pairs += carrier.items()
+    return [v1.Header(key=name, value=None if value is None else encoded(value)) for name, value in pairs]
+
+
+def headers_of(headers: Iterable[v1.Header]) -> list[tuple[str, bytes | None]]:
+    return [(header.key, header.value if header.HasField("value") else None) for header in headers]
+
+
+def records_of(records: Iterable[v1.StoredRecord]) -> list[Record]:
+    return [
+        Record(
+            each.topic, each.partition, each.offset,
+            each.key or (b"" if each.HasField("key") else None),
+            each.value or (b"" if each.HasField("value") else None),
+            headers_of(each.headers),
+            each.timestamp_ms or (0 if each.HasField("timestamp_ms") else None),
+        )
+        for each in records
+    ]
+
+
+def start_position(start: Start) -> v1.StartPosition:
+    if isinstance(start, datetime):
+        return v1.StartPosition(timestamp_ms=int(start.timestamp() * 1000))
+    if isinstance(start, int):
+        return v1.StartPosition(offset=start)
+    if start not in ("earliest", "latest"):
+        raise ValueError(f'start is {start!r}, but must be "earliest", "latest", an offset or a datetime')
+    return v1.StartPosition(named=v1.NAMED_POSITION_LATEST if start == "latest" else v1.NAMED_POSITION_EARLIEST)
+
+
+def _trace_context(headers: list[tuple[str, bytes | None]]) -> Context:
+    if not _HAS_TRACING:
+        raise ImportError("trace_context needs the package opentelemetry-api")
+    return propagate.extract({name: value.decode(errors="replace") for name, value in headers if value})

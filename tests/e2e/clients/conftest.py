@@ -1,0 +1,49 @@
+"""The clients and the nodes of the scenarios."""
+
+import re
+
+import pytest
+from harness import Cluster, skipped
+
+from clients.driver import CLIENTS, Driver, command_of, missing_tool
+
+
+@pytest.fixture(params=CLIENTS)
+def client(request):
+    if tool := missing_tool(request.param):
+        pytest.skip(f"{tool} is not installed")
+    return request.param
+
+
+@pytest.fixture
+def all_clients(record_property):
+    """For a scenario that takes long, and which all clients therefore play at once."""
+    for client in filter(missing_tool, CLIENTS):
+        record_property("skipped", skipped(f"the client {client}", f"{missing_tool(client)} is not installed"))
+    return [client for client in CLIENTS if not missing_tool(client) and command_of(client)]
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("cluster"), 3, {"groups.initial_rebalance_delay": "0s"}) as running:
+        yield running
+
+
+@pytest.fixture
+def name(request):
+    """For a topic, group or queue that no other test has."""
+    return re.sub(r"\W+", "-", request.node.name).strip("-")[-100:]
+
+
+@pytest.fixture
+def drive():
+    """Starts drivers, and kills them at the end of the test."""
+    started = []
+
+    def start(*arguments, **options):
+        started.append(Driver(*arguments, **options))
+        return started[-1]
+
+    yield start
+    for driver in started:
+        driver.kill()

@@ -1,0 +1,115 @@
+"""A writer, a group member and a worker of each client, while nodes fail. Each knows only the address of node 1."""
+
+import os
+import signal
+import time
+
+import pytest
+from harness import Cluster, wait_for
+from harness.environment import TARGET
+
+from clients.histories import assert_once_and_in_order, numbered
+
+KEYS, ROUND = 16, 48
+SETTINGS = {"groups.initial_rebalance_delay": "0s"}
+
+
+class Service:
+    def __init__(self, cluster, client, drive):
+        cluster.create_topic(client, 4)
+        cluster.run("queue create", queue := f"{client}.jobs", "--replication-factor=3")
+        self.cluster, self.topic, self.sent = cluster, client, []
+        self.writer = drive(cluster, client, "write", client)
+        self.member = drive(cluster, client, "consume", client, client, 300_000, 0)
+        self.sender = drive(cluster, client, "put", queue)
+        self.worker = drive(cluster, client, "work", queue, 10_000, 0)
+
+    def feed(self):
+        self.writer.feed(lines := numbered(ROUND, KEYS, first=len(self.sent)))
+        self.sender.feed(lines[::KEYS])
+        self.sent += lines
+
+    def catch_up(self):
+        self.member.wait_for("processed", len(self.sent))
+        jobs = {(value,) for _, value in self.sent[::KEYS]}
+        wait_for(f"the jobs of {self.topic} are done", lambda: set(self.worker.lines("worked")) == jobs)
+
+    def judge(self):
+        assert_once_and_in_order(self.writer.finish().lines("acked"), self.sent)
+        assert_once_and_in_order(self.cluster.records(self.topic), self.sent)
+        assert_once_and_in_order(self.member.terminate().lines("processed"), self.sent)
+        self.sender.finish()
+        self.worker.terminate()
+
+
+def play(services, fault):
+    """The fault meets calls in flight, and new ones follow it."""
+    for service in services:
+        service.feed()
+    fault()
+    for service in services:
+        service.feed()
+    for service in services:
+        service.catch_up()
+
+
+def test_nothing_is_lost_or_repeated_when_the_first_node_is_paused_and_each_is_killed(tmp_path, all_clients, drive):
+    with Cluster(tmp_path, 3, SETTINGS) as cluster:
+        services = [Service(cluster, client, drive) for client in all_clients]
+        play(services, lambda: None)
+        paused = cluster.pids()[0]
+        play(services, lambda: os.kill(paused, signal.SIGSTOP))
+        os.kill(paused, signal.SIGCONT)
+        for node in 2, 3, 1:
+            cluster.wait_until_healthy()
+            play(services, lambda: cluster.kill_node(node))
+            cluster.start_node(node)
+        for service in services:
+            service.judge()
+
+
+@pytest.mark.full
+def test_a_service_goes_on_soon_after_an_outage_of_80_seconds_and_stops_during_one(tmp_path, all_clients, drive):
+    with Cluster(tmp_path, 3, SETTINGS) as cluster:
+        services = [Service(cluster, client, drive) for client in all_clients]
+        bystanders = [drive(cluster, client, "consume", client, f"{client}.audit", 300_000, 0) for client in all_clients]
+        play(services, lambda: None)
+        for bystander in bystanders:
+            bystander.wait_for("processed")
+        cluster.kill()
+        back_at = time.monotonic() + 80
+        for service in services:
+            service.feed()
+        for bystander in bystanders:
+            bystander.signal_to_stop()
+        for bystander in bystanders:
+            bystander.finish()
+        assert time.monotonic() < back_at - 40
+        time.sleep(back_at - time.monotonic())
+        cluster.start()
+        healthy_at = time.monotonic()
+        for service in services:
+            service.member.wait_for("processed", len(service.sent))
+        # gRPC's own backoff would be about a minute by now.
+        assert time.monotonic() - healthy_at < 15
+        for service in services:
+            service.catch_up()
+            service.judge()
+
+
+def test_a_node_of_version_0_5_serves_a_service_and_is_named_for_what_it_lacks(tmp_path, all_clients, drive):
+    binary = TARGET.absolute() / "released/76808cc4/highwater"
+    if not binary.exists():
+        pytest.skip("version 0.5.0 is not built: tests/released/build builds it")
+    with Cluster(tmp_path, 3, SETTINGS, binary=binary) as cluster:
+        services = [Service(cluster, client, drive) for client in all_clients]
+        play(services, lambda: None)
+        for client, service in zip(all_clients, services):
+            service.judge()
+            first = drive(cluster, client, "consume", client, f"{client}.stops", 300_000, 100)
+            first.wait_for("processed", 15)
+            done = first.terminate().lines("processed")
+            second = drive(cluster, client, "consume", client, f"{client}.stops", 300_000, 0)
+            wait_for("no record is skipped", lambda: {*done, *second.lines("processed")} == set(service.sent))
+            is_repeated = bool(set(done) & set(second.terminate().lines("processed")))
+            assert not is_repeated or "before version 0.6" in first.log(), client

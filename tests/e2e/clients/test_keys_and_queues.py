@@ -1,0 +1,61 @@
+"""Rivals for a key, watchers of many keys, and the worker of a queue."""
+
+import time
+
+from harness import wait_for
+
+RIVALS, TURNS = 3, 15
+# More than one connection carries.
+WATCHED_KEYS = 300
+
+
+def test_of_rivals_for_a_key_each_sees_what_the_others_have_written(cluster, client, name, drive):
+    cluster.run("topic create", name, "--partitions=2", "--config=keyed=true")
+    rivals = [drive(cluster, client, "count", name) for _ in range(RIVALS)]
+    for turns in 1, TURNS - 1:
+        for rival in rivals:
+            rival.feed([("ada", "-")] * turns)
+        for rival in rivals:
+            rival.wait_for("counted")
+    expected = [("ada", str(number)) for number in range(RIVALS * TURNS)]
+    assert sorted(line for rival in rivals for line in rival.finish().lines("counted")) == sorted(expected)
+    assert cluster.records(name) == expected
+
+
+def test_watching_hundreds_of_keys_misses_none_and_holds_up_no_write(cluster, client, name, drive):
+    cluster.run("topic create", name, "--partitions=2", "--config=keyed=true")
+    cluster.run("produce", name, "--key-separator= ", input="".join(f"{key} {value}\n" for value in "ab" for key in range(WATCHED_KEYS)))
+    watcher = drive(cluster, client, "watch", name, WATCHED_KEYS)
+    watcher.wait_for("changed", WATCHED_KEYS)
+    assert sorted(watcher.lines("changed")) == sorted((str(key), "b") for key in range(WATCHED_KEYS))
+    began = time.monotonic()
+    for count, key in enumerate(["0", "150", "299"], 1):
+        watcher.feed([("unwatched", "x"), (key, "c")])
+        watcher.wait_for("changed", WATCHED_KEYS + count)
+        assert watcher.lines("changed")[-1] == (key, "c")
+    # Behind the waiting calls of the watcher, each write would take 15 seconds.
+    assert time.monotonic() - began < 12
+
+
+def test_a_worker_repeats_a_failed_message_and_gives_up_on_a_bad_one(cluster, client, name, drive):
+    cluster.run("queue create", name, "--dead-letter-queue", dead := f"{name}.dead")
+    sender = drive(cluster, client, "put", name)
+    sender.feed(("-", body) for body in ["flaky", "bad", "poison", "good", "good"])
+    sender.finish()
+    worker = drive(cluster, client, "work", name, 60_000, 0)
+    wait_for("two messages are dead", lambda: cluster.json("queue describe", dead)["waiting"] == 2)
+    worker.wait_for("worked", 3)
+    assert sorted(worker.terminate().lines("worked")) == [("flaky",), ("good",), ("good",)]
+    assert cluster.json("queue describe", name)["waiting"] == 0
+
+
+def test_a_worker_keeps_a_slow_message_and_finishes_it_before_it_stops(cluster, client, name, drive):
+    cluster.run("queue create", name)
+    sender = drive(cluster, client, "put", name)
+    sender.feed([("-", "slow")])
+    sender.finish()
+    slow = drive(cluster, client, "work", name, 3000, 6000)
+    wait_for("the message is taken", lambda: cluster.json("queue describe", name)["waiting"] == 0)
+    other = drive(cluster, client, "work", name, 3000, 0)
+    assert slow.terminate().lines("worked") == [("slow",)]
+    assert other.terminate().lines("worked") == []
