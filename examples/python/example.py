@@ -1,31 +1,18 @@
-"""example.py SERVERS TOPIC GROUP: writes the key=value words of its input, then consumes until Ctrl-C."""
+"""example.py SERVERS TOPIC GROUP: writes the key=value words of its input, then consumes until Ctrl-C or SIGTERM."""
 
-import signal
 import sys
 import time
 
-from highwater.v1.record_service_pb2 import CommitRequest, InitWriterRequest, NewRecord, PollRequest, WriteRequest
-from retry import call
+import highwater_client as highwater
 
-topic, group = sys.argv[2:]
-
-# With the token, a repeated Write stores nothing twice.
-token = call(lambda node: node.InitWriter, InitWriterRequest(topic=topic)).token
-for line in sys.stdin.buffer:
-    if records := [NewRecord(key=key, value=value) for key, _, value in (word.partition(b"=") for word in line.split())]:
-        token = call(lambda node: node.Write, WriteRequest(topic=topic, records=records, token=token)).token
-        print("wrote", len(records), flush=True)
-
-# The first Ctrl-C restores the default handler, which ends the loop. A second one ends the program at once.
-signal.signal(signal.SIGINT, lambda *_: signal.signal(signal.SIGINT, signal.SIG_DFL))
-# Each Poll commits the records of the one before.
-token = ""
-while signal.getsignal(signal.SIGINT) != signal.SIG_DFL:
-    polled = call(lambda node: node.Poll, PollRequest(group=group, topics=[topic], token=token, wait_ms=1000))
-    for problem in polled.errors:
-        print(problem.message, file=sys.stderr)
-    for record in polled.records:
-        print(record.key.decode(), record.value.decode(), flush=True)
-        time.sleep(record.value.count(b"."))  # The work: a second for each dot.
-    token = polled.token
-call(lambda node: node.Commit, CommitRequest(group=group, token=token, leave=True))
+servers, topic, group = sys.argv[1:]
+with highwater.connect(servers) as log:
+    for words in map(str.split, sys.stdin):
+        for key, _, value in (word.partition("=") for word in words):
+            log.send(topic, value, key=key)
+        log.flush()
+        print("wrote", len(words), flush=True)
+    for record in log.consume(topic, group=group, stop_on_signals=True):
+        key, value = (record.key or b"").decode(), (record.value or b"").decode()
+        print(key, value, flush=True)
+        time.sleep(value.count("."))  # The work: a second for each dot.

@@ -9,7 +9,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from harness import ROOT, Cluster, Failure, Program
+from harness import Cluster, Failure, Program
+
+from grpc_examples.stubs import python_with_stubs
 
 # Each Write has all keys. They cover all partitions, so a fault can leave it half done.
 PARTITIONS, KEYS = 4, 16
@@ -27,7 +29,6 @@ class Record(NamedTuple):
 
 class Outcome(NamedTuple):
     records: int
-    retries: int
     lost: int
     written_twice: int
     processed_twice: int
@@ -110,7 +111,6 @@ class Flow:
         processed = self._processed()
         return Outcome(
             records=len(sent),
-            retries=sum(program.log.read_text().count("retrying:") for program in [self._writer, *self._members]),
             lost=len(sent - (set(stored) & set(processed))),
             written_twice=len(stored) - len(set(stored)),
             processed_twice=len(processed) - len(set(processed)),
@@ -139,7 +139,7 @@ class Flow:
 
 
 class SessionFlow(Flow):
-    """The members are group_consumer.py, which never blocks. It may repeat records after it has lost its node."""
+    """The members use `GroupSession` on plain stubs, and never block. They may repeat records after they have lost their node."""
 
     KEYS_THAT_MUST_PASS = KEYS
 
@@ -148,7 +148,7 @@ class SessionFlow(Flow):
 
     def _command_and_output(self, member: str) -> tuple[Sequence[object], Path]:
         """It does not flush each line, so each member needs its own file."""
-        program = [self._command[0], ROOT / "examples/python/group_consumer.py"]
+        program = [*python_with_stubs(self._cluster.folder), Path(__file__).with_name("session") / "group_consumer.py"]
         return [*program, self.name, "--group", self.name, "--servers", self._servers], self._cluster.folder / f"{member}.processed"
 
 

@@ -10,7 +10,9 @@ from dataclasses import dataclass
 from functools import partial
 
 import pytest
-from harness import ROOT, DevCluster, install, python_with, seed, wait_for
+from harness import ROOT, DevCluster, seed, wait_for
+
+from clients.driver import python
 
 EXAMPLE = ROOT / "examples/python"
 TELLERS, ACCOUNTS = 6, ["ada", "bob"]
@@ -19,18 +21,11 @@ AMOUNTS = [-7, -5, -3, -2, 4, 8]
 ORDERS_PER_STEP = 50
 # Its transaction stays open until the node aborts it.
 ABANDON_TRANSACTION = """
-import grpc, sys
-from highwater.v1.record_service_pb2 import *
-from highwater.v1.transaction_service_pb2 import *
-from highwater.v1.transaction_service_pb2_grpc import *
-from retry import call
+import os, sys, highwater_client as highwater
 
-transactions, topic = TransactionServiceStub(grpc.insecure_channel(sys.argv[1])), sys.argv[2]
-request = InitTransactionsRequest(transactional_id="abandoned", timeout_ms=3000)
-handle = call(lambda _: transactions.InitTransactions, request).next
-token = call(lambda node: node.InitWriter, InitWriterRequest(topic=topic)).token
-records = [NewRecord(key=b"bob", value=b"100")]
-call(lambda node: node.Write, WriteRequest(topic=topic, records=records, token=token, transaction=handle))
+with highwater.connect(sys.argv[1]).transaction("abandoned", timeout=3) as transaction:
+    transaction.write(sys.argv[2], "100", key="bob")
+    os._exit(0)
 """
 
 
@@ -102,15 +97,10 @@ class Bank:
 
 
 @pytest.fixture(scope="module")
-def start_python(tmp_path_factory):
-    """Has stubs of its own, because test_examples.py may set up those of the example at the same time."""
-    python, stubs, protos = python_with(EXAMPLE / "requirements.txt"), tmp_path_factory.mktemp("stubs"), ROOT / "proto"
-    protoc = [python, "-m", "grpc_tools.protoc", f"--proto_path={protos}", "--python_out=.", "--grpc_python_out=."]
-    install([*protoc, *protos.glob("highwater/v1/*.proto")], stubs)
-
+def start_python():
+    """Does not use the example's environment, because test_examples.py may set that up at the same time."""
     def start(cluster, name, *arguments):
-        environment, output = {"PYTHONPATH": f"{stubs}:{EXAMPLE}"}, cluster.folder / f"{name}.out"
-        return cluster.clients.start(name, [python, *arguments], environment=environment, output=output)
+        return cluster.clients.start(name, [*python(), *arguments], output=cluster.folder / f"{name}.out")
 
     return start
 
