@@ -55,8 +55,7 @@ def load_generator(name: str) -> Path:
 
 @functools.cache
 def record_load_generator() -> Path:
-    """It uses the stubs of the example in Go."""
-    install([BENCHES.parent / "examples/go/setup"], BENCHES)
+    """It is a module of its own, and uses the stubs of clients/go."""
     return load_generator("record-load")
 
 

@@ -1,14 +1,14 @@
-// A module of its own, because it does not compile until examples/go/setup has generated the stubs.
+// A module of its own, so that only this program depends on gRPC and on the stubs of clients/go.
 module highwater/record-load
 
 go 1.26.0
 
-replace example => ../../../examples/go
+replace highwater => ../../../clients/go
 
 require (
-	example v0.0.0
 	github.com/nats-io/nats.go v1.56.0
 	google.golang.org/grpc v1.86.0
+	highwater v0.6.0
 )
 
 require (

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	pb "example/generated/highwaterv1"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
+	pb "highwater/v1"
 )
 
 // A writer calls one node, which forwards to the leaders.
