@@ -1,0 +1,207 @@
+// The addresses of a cluster, the connections to them, and the goroutines that use them. Nothing starts after close.
+
+package highwater
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/keepalive"
+
+	pb "highwater/v1"
+)
+
+const (
+	// The node's own limit, so that no record is too large to be read.
+	messageBytesMax   = 64 << 20
+	discoveryInterval = 15 * time.Second
+)
+
+var dialOptions = []grpc.DialOption{
+	grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageBytesMax)),
+	// By default, gRPC may wait two minutes before it connects again.
+	grpc.WithConnectParams(grpc.ConnectParams{
+		Backoff: backoff.Config{
+			BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second,
+		},
+		MinConnectTimeout: 10 * time.Second,
+	}),
+	// Ends the connection to a machine that has vanished.
+	grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 20 * time.Second}),
+}
+
+// A lane has one connection to each node, which carries 256 calls at a time. Lane 0 is for all but watchers.
+type lane int64
+
+type nodes struct {
+	profile *profile
+	timeout time.Duration
+	logger  *slog.Logger
+	// Ends with close.
+	life       context.Context
+	end        context.CancelFunc
+	closing    sync.Once
+	goroutines sync.WaitGroup
+
+	mutex       sync.Mutex
+	connections map[lane]map[string]*grpc.ClientConn
+	lastLane    lane
+	addresses   []string
+	clusterID   string
+	current     string
+	// Whether the current node is known to belong to the cluster. A learned address may have passed to another one.
+	isTrusted bool
+	warnedAt  time.Time
+}
+
+func newNodes(profile *profile, timeout time.Duration, logger *slog.Logger) *nodes {
+	life, end := context.WithCancel(context.Background())
+	return &nodes{
+		profile: profile, timeout: timeout, logger: logger, life: life, end: end,
+		connections: map[lane]map[string]*grpc.ClientConn{0: {}},
+		addresses:   distinct(profile.servers), current: profile.servers[0], isTrusted: true,
+	}
+}
+
+func clientClosed() *Error { return newError(ErrClosed, "the client is closed") }
+
+// spawn starts a goroutine for which close waits.
+func (n *nodes) spawn(work func()) error {
+	n.mutex.Lock()
+	defer n.mutex.Unlock()
+	if n.life.Err() != nil {
+		return clientClosed()
+	}
+	n.goroutines.Go(work)
+	return nil
+}
+
+func (n *nodes) close() {
+	n.closing.Do(func() {
+		n.mutex.Lock()
+		n.end()
+		lanes := slices.Collect(maps.Keys(n.connections))
+		n.mutex.Unlock()
+		for _, each := range lanes {
+			n.closeLane(each)
+		}
+		n.goroutines.Wait()
+	})
+}
+
+func (n *nodes) openLane() lane {
+	n.mutex.Lock()
+	defer n.mutex.Unlock()
+	n.lastLane++
+	n.connections[n.lastLane] = map[string]*grpc.ClientConn{}
+	return n.lastLane
+}
+
+func (n *nodes) closeLane(over lane) {
+	n.mutex.Lock()
+	connections := n.connections[over]
+	delete(n.connections, over)
+	n.mutex.Unlock()
+	for _, connection := range connections {
+		_ = connection.Close() // It fails only if it is closed already.
+	}
+}
+
+func (n *nodes) connection(over lane, address string) (*grpc.ClientConn, *Error) {
+	n.mutex.Lock()
+	defer n.mutex.Unlock()
+	connections := n.connections[over]
+	if n.life.Err() != nil || connections == nil {
+		return nil, clientClosed()
+	}
+	if connections[address] == nil {
+		// With passthrough, each reconnect resolves the name. gRPC's own resolver keeps an answer for 30 seconds.
+		connection, err := grpc.NewClient("passthrough:///"+address, append(slices.Clip(dialOptions),
+			grpc.WithTransportCredentials(n.profile.transport), grpc.WithPerRPCCredentials(n.profile))...)
+		if err != nil {
+			return nil, newError(ErrUnavailable, "%v", err)
+		}
+		connections[address] = connection
+	}
+	return connections[address], nil
+}
+
+// choose returns the node for the next attempt, and the number of nodes.
+func (n *nodes) choose() (address string, isTrusted bool, count int) {
+	n.mutex.Lock()
+	defer n.mutex.Unlock()
+	return n.current, n.isTrusted, len(n.addresses)
+}
+
+// moveOn chooses the next node. Concurrent calls that fail at the same node move on only once.
+func (n *nodes) moveOn(failed string) {
+	n.mutex.Lock()
+	defer n.mutex.Unlock()
+	if n.current == failed {
+		n.current = n.addresses[(slices.Index(n.addresses, failed)+1)%len(n.addresses)]
+		n.isTrusted = slices.Contains(n.profile.servers, n.current)
+	}
+}
+
+// trust returns whether the node at an address has named the right cluster.
+func (n *nodes) trust(address, clusterID string) bool {
+	n.mutex.Lock()
+	defer n.mutex.Unlock()
+	if clusterID == n.clusterID && address == n.current {
+		n.isTrusted = true
+	}
+	return clusterID == n.clusterID
+}
+
+func (n *nodes) learn(cluster *pb.DescribeClusterResponse) {
+	external, addresses := cluster.ExternalAddresses, slices.Clone(n.profile.servers)
+	isOutside := slices.ContainsFunc(slices.Collect(maps.Values(external)), func(address string) bool {
+		return slices.Contains(n.profile.servers, address)
+	})
+	if !isOutside {
+		external = nil
+	}
+	for _, node := range cluster.Nodes {
+		addresses = append(addresses, cmp.Or(external[node.Address], node.Address))
+	}
+	n.mutex.Lock()
+	defer n.mutex.Unlock()
+	n.clusterID, n.addresses = cluster.ClusterId, distinct(addresses)
+}
+
+func (n *nodes) discover() {
+	admin := pb.NewAdminServiceClient(n.within(discoveryInterval))
+	for sleep(n.life, discoveryInterval) {
+		if cluster, err := admin.DescribeCluster(n.life, &pb.DescribeClusterRequest{}); err == nil {
+			n.learn(cluster)
+		}
+	}
+}
+
+// distinct keeps the order.
+func distinct(texts []string) (kept []string) {
+	seen := map[string]bool{}
+	for _, text := range texts {
+		if !seen[text] {
+			seen[text], kept = true, append(kept, text)
+		}
+	}
+	return kept
+}
+
+// sleep returns false if the context ends first.
+func sleep(ctx context.Context, duration time.Duration) bool {
+	select {
+	case <-time.After(duration):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

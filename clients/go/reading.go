@@ -1,0 +1,96 @@
+// Reads a topic without a group.
+
+package highwater
+
+import (
+	"context"
+	"iter"
+
+	pb "highwater/v1"
+)
+
+const readWaitMs = 2000
+
+// ReadOptions are for [Client.Read] and [Client.ReadPages].
+type ReadOptions struct {
+	// Start is by default the earliest record.
+	Start Start
+	// Partitions are by default all.
+	Partitions []uint32
+	// Cursor is that of a [Page]. It replaces Start and Partitions.
+	Cursor string
+	// Follow waits for new records instead of ending with the topic.
+	Follow bool
+}
+
+// Page has records that were read together.
+type Page struct {
+	Records []Record
+	// Cursor continues after these records, also in another process.
+	Cursor string
+}
+
+// Read returns the records of a topic without a group. An error, also that of the context, is the last element.
+func (c *Client) Read(ctx context.Context, topic string, options ReadOptions) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) {
+		for page, err := range c.ReadPages(ctx, topic, options) {
+			if err != nil {
+				yield(Record{}, err)
+				return
+			}
+			for _, record := range page.Records {
+				if !yield(record, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// ReadPages is like [Client.Read], in pages. The last page can be empty.
+func (c *Client) ReadPages(ctx context.Context, topic string, options ReadOptions) iter.Seq2[Page, error] {
+	return func(yield func(Page, error) bool) {
+		request := &pb.ReadRequest{
+			Topic: topic, Start: options.Start.position, Partitions: options.Partitions, Cursor: options.Cursor,
+		}
+		over := c.nodes.within(c.nodes.timeout)
+		if options.Follow {
+			over.timeout = forever
+		}
+		for {
+			response, err := nextPage(ctx, over, request)
+			if err != nil {
+				yield(Page{}, err)
+				return
+			}
+			isLast := response.IsAtEnd && !options.Follow
+			if len(response.Records) > 0 || isLast {
+				if !yield(Page{recordsOf(response.Records), response.Cursor}, nil) || isLast {
+					return
+				}
+			}
+			if options.Follow {
+				request.WaitMs = readWaitMs
+			}
+		}
+	}
+}
+
+// nextPage moves the request's cursor.
+func nextPage(ctx context.Context, over retrier, request *pb.ReadRequest) (*pb.ReadResponse, error) {
+	request.MaxMessageBytes = messageBytesMax
+	response, err := pb.NewRecordServiceClient(over).Read(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	for _, detail := range response.Errors {
+		if !detail.Retriable {
+			return nil, fromDetail(detail)
+		}
+	}
+	if request.OnlyKey && !response.OnlyKey {
+		return nil, newError(ErrUnsupported, "a node before version 0.5 cannot read a single key")
+	}
+	request.Cursor = response.Cursor
+	return response, nil
+}

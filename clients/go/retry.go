@@ -1,0 +1,200 @@
+// Sends a call to one node after another until one answers. All stubs of the package call through it.
+
+package highwater
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	pb "highwater/v1"
+)
+
+const (
+	// A paused node never answers. An attempt gets this long, and twice as long after each round of timeouts.
+	attemptDefault, attemptMax = 5 * time.Second, time.Minute
+	// A short deadline is not split further, because a healthy node might then never have the time to answer.
+	attemptMin = time.Second
+	// Administrative calls can take a while, and a repeated one may fail because the first has succeeded.
+	attemptSlow = 30 * time.Second
+	// A large request gets more time: enough for a link of 1 MB/s.
+	timePerByte        = time.Microsecond
+	pauseMin, pauseMax = 20 * time.Millisecond, 500 * time.Millisecond
+	// Longer than an election, which is not worth a warning.
+	warningInterval = 5 * time.Second
+	// A learned address can be unreachable from here, for example behind a proxy.
+	probeTimeout = 2 * time.Second
+	// The timeout of loops. Unlike the largest duration, it cannot overflow in a sum.
+	forever = 100 * 365 * 24 * time.Hour
+)
+
+// A retrier is a [grpc.ClientConnInterface] for the whole cluster.
+type retrier struct {
+	nodes   *nodes
+	timeout time.Duration
+	attempt time.Duration
+	lane    lane
+}
+
+func (n *nodes) within(timeout time.Duration) retrier {
+	return retrier{nodes: n, timeout: timeout, attempt: attemptDefault}
+}
+
+func (n *nodes) records(timeout time.Duration) pb.RecordServiceClient {
+	return pb.NewRecordServiceClient(n.within(timeout))
+}
+
+// Invoke repeats the same request until the context ends, or the timeout and the request's own wait have passed.
+func (r retrier) Invoke(ctx context.Context, method string, request, response any, options ...grpc.CallOption) error {
+	frozen, extra, err := freeze(request)
+	if err != nil {
+		return err
+	}
+	name, began, attempt := path.Base(method), time.Now(), min(r.attempt, max(r.timeout/3, attemptMin))
+	if deadline, ok := ctx.Deadline(); ok {
+		attempt = min(attempt, max((time.Until(deadline)-extra)/3, attemptMin))
+	}
+	limited, cancel := context.WithTimeout(ctx, r.timeout+extra)
+	defer cancel()
+	problems, timeouts := map[string]string{}, 0
+	last := fromStatus(status.New(codes.DeadlineExceeded, ""))
+	for pause := pauseMin; limited.Err() == nil; pause = min(2*pause, pauseMax) {
+		address, isTrusted, count := r.nodes.choose()
+		var failure *Error
+		if !isTrusted {
+			failure = r.verify(limited, address)
+		}
+		if failure == nil {
+			failure = r.try(limited, address, attempt+extra, method, frozen, response, options...)
+		}
+		if failure == nil {
+			return nil
+		}
+		if !errors.Is(failure, ErrUnavailable) {
+			return failure
+		}
+		last, problems[address] = failure, fmt.Sprintf("%s: %v", address, failure)
+		isTimeout := failure.status.Code() == codes.DeadlineExceeded
+		// The node is not at fault if the caller gives up, or leaves it less time than the request may wait.
+		if ctx.Err() != context.Canceled && (!isTimeout || time.Since(began) > extra) {
+			r.nodes.moveOn(address)
+			r.nodes.report(ctx, began.Add(extra), "call", name, "node", address, "error", failure)
+		}
+		if isTimeout {
+			if timeouts++; timeouts >= count {
+				attempt, timeouts = min(2*attempt, attemptMax), 0
+			}
+		}
+		sleep(limited, pause/2+rand.N(pause/2))
+	}
+	err = givenUp(ctx, "%s has not succeeded in %v (%s)", name, time.Since(began).Round(time.Millisecond),
+		strings.Join(slices.Sorted(maps.Values(problems)), "; "))
+	if failure, ok := err.(*Error); ok {
+		failure.Code, failure.status = last.Code, last.status
+	}
+	return err
+}
+
+// NewStream opens a stream at the current node. Nothing is repeated, but the next stream avoids a node that is down.
+func (r retrier) NewStream(
+	ctx context.Context, description *grpc.StreamDesc, method string, options ...grpc.CallOption,
+) (grpc.ClientStream, error) {
+	address, isTrusted, _ := r.nodes.choose()
+	connection, failure := r.nodes.connection(r.lane, address)
+	if failure == nil && !isTrusted {
+		failure = r.verify(ctx, address)
+	}
+	if failure == nil {
+		stream, err := connection.NewStream(ctx, description, method, options...)
+		if err == nil {
+			return stream, nil
+		}
+		failure = fromStatus(status.Convert(err))
+	}
+	if ctx.Err() != context.Canceled {
+		r.nodes.moveOn(address)
+	}
+	return nil, failure
+}
+
+func (r retrier) try(
+	ctx context.Context, address string, timeout time.Duration, method string, request, response any,
+	options ...grpc.CallOption,
+) *Error {
+	connection, failure := r.nodes.connection(r.lane, address)
+	if failure != nil {
+		return failure
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	switch err := connection.Invoke(ctx, method, request, response, options...); {
+	case err == nil:
+		return nil
+	case r.nodes.life.Err() != nil:
+		return newError(ErrClosed, "the client was closed during the call, which may still take effect")
+	default:
+		return fromStatus(status.Convert(err))
+	}
+}
+
+func (r retrier) verify(ctx context.Context, address string) *Error {
+	var cluster pb.DescribeClusterResponse
+	const method = pb.AdminService_DescribeCluster_FullMethodName
+	failure := r.try(ctx, address, probeTimeout, method, &pb.DescribeClusterRequest{}, &cluster)
+	if failure == nil && !r.nodes.trust(address, cluster.ClusterId) {
+		return newError(ErrUnavailable, "this address belongs to another cluster")
+	}
+	if failure != nil && !errors.Is(failure, ErrClosed) {
+		failure.causes = []error{ErrUnavailable}
+	}
+	return failure
+}
+
+// freeze encodes a request once, so that all attempts have the same bytes. It also returns the time that the request
+// may take besides that of an ordinary call.
+func freeze(request any) (frozen proto.Message, extra time.Duration, err error) {
+	message, ok := request.(proto.Message)
+	if !ok {
+		return nil, 0, newError(ErrInvalidRequest, "%T is not a protobuf message", request)
+	}
+	// gRPC would report text that is not UTF-8 as INTERNAL, which looks like a failure of the node.
+	payload, err := proto.Marshal(message)
+	if err != nil {
+		return nil, 0, newError(ErrInvalidRequest, "cannot encode the request: %v", err)
+	}
+	// A message without fields of its own is encoded as exactly its unknown fields.
+	frozen = &emptypb.Empty{}
+	frozen.ProtoReflect().SetUnknown(payload)
+	var waitMs uint32
+	switch waiting := request.(type) {
+	case interface{ GetWaitMs() uint32 }:
+		waitMs = waiting.GetWaitMs()
+	case interface{ GetMaxWaitMs() uint32 }:
+		waitMs = waiting.GetMaxWaitMs()
+	}
+	return frozen, time.Duration(waitMs)*time.Millisecond + time.Duration(len(payload))*timePerByte, nil
+}
+
+// report logs a failed attempt. It warns only if the failures last.
+func (n *nodes) report(ctx context.Context, dueAt time.Time, attributes ...any) {
+	level := slog.LevelDebug
+	n.mutex.Lock()
+	if time.Since(dueAt) > warningInterval && time.Since(n.warnedAt) > warningInterval {
+		level, n.warnedAt = slog.LevelWarn, time.Now()
+	}
+	n.mutex.Unlock()
+	n.logger.Log(ctx, level, "a call to Highwater has failed, and is repeated", attributes...)
+}
