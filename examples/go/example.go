@@ -1,4 +1,4 @@
-// example SERVERS TOPIC GROUP: writes the key=value words of its input, then consumes until Ctrl-C.
+// example SERVERS TOPIC GROUP: writes the key=value words of its input, then consumes until Ctrl-C or SIGTERM.
 package main
 
 import (
@@ -9,51 +9,42 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"syscall"
 	"time"
 
-	pb "example/generated/highwaterv1"
+	"highwater"
 )
 
 func main() {
-	write(os.Args[2])
-	consume(os.Args[2], os.Args[3])
-}
+	ctx, servers, topic, group := context.Background(), os.Args[1], os.Args[2], os.Args[3]
+	client, err := highwater.Connect(ctx, highwater.Options{Servers: servers})
+	check(err)
+	defer client.Close()
 
-// With the token, a repeated Write stores nothing twice.
-func write(topic string) {
-	token := call(node.InitWriter, &pb.InitWriterRequest{Topic: topic}).Token
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
-		var records []*pb.NewRecord
-		for word := range bytes.FieldsSeq(lines.Bytes()) {
+		words := bytes.Fields(lines.Bytes())
+		for _, word := range words {
 			key, value, _ := bytes.Cut(word, []byte("="))
-			records = append(records, &pb.NewRecord{Key: key, Value: value})
+			check(client.Send(ctx, topic, highwater.NewRecord{Key: key, Value: value}))
 		}
-		if len(records) > 0 {
-			token = call(node.Write, &pb.WriteRequest{Topic: topic, Records: records, Token: token}).Token
-			fmt.Println("wrote", len(records))
-		}
+		check(client.Flush(ctx))
+		fmt.Println("wrote", len(words))
 	}
-	if lines.Err() != nil {
-		log.Fatal(lines.Err())
-	}
+	check(lines.Err())
+
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop) // A second signal ends the program at once.
+	consumer := client.Consumer(highwater.ConsumerOptions{Group: group, Topics: []string{topic}})
+	check(consumer.Run(ctx, func(_ context.Context, record highwater.Record) error {
+		fmt.Printf("%s %s\n", record.Key, record.Value)
+		time.Sleep(time.Duration(bytes.Count(record.Value, []byte("."))) * time.Second) // The work: a second a dot.
+		return nil
+	}))
 }
 
-// Each Poll commits the records of the one before.
-func consume(topic, group string) {
-	running, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	context.AfterFunc(running, stop) // A second Ctrl-C ends the program at once.
-	token := ""
-	for running.Err() == nil {
-		polled := call(node.Poll, &pb.PollRequest{Group: group, Topics: []string{topic}, Token: token, WaitMs: new(uint32(1000))})
-		for _, problem := range polled.Errors {
-			log.Print(problem.Message)
-		}
-		for _, record := range polled.Records {
-			fmt.Printf("%s %s\n", record.Key, record.Value)
-			time.Sleep(time.Duration(bytes.Count(record.Value, []byte("."))) * time.Second) // The work: a second for each dot.
-		}
-		token = polled.Token
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
 	}
-	call(node.Commit, &pb.CommitRequest{Group: group, Token: token, Leave: true})
 }
