@@ -94,3 +94,23 @@ fn each_read_to_the_end_warns_of_records_behind_an_open_transaction() {
     }
     assert_ne!(json(&node, &ada("consume", &["--until-end"]))["held_back"], 0);
 }
+
+#[test]
+fn a_command_that_would_shorten_the_histories_warns_first_and_still_runs_in_a_script() {
+    let (_folder, node) = keyed("1");
+    node.stdout(&["topic", "create", "plain"]);
+    let refused = node.run(&["topic", "erase", "t", "ada"]);
+    assert!(!refused.status.success() && stderr(&refused).contains("history of every other key"));
+    for (topic, option, change, warns) in [
+        ("t", "--set", "retention.ms=-1", false),
+        ("t", "--set", "retention.ms=7d", true),
+        ("t", "--set", "retention.bytes=1GiB", true),
+        ("t", "--reset", "retention.ms", true),
+        ("t", "--set", "cleanup.policy=compact", true),
+        ("plain", "--set", "cleanup.policy=compact", false),
+    ] {
+        let altered = node.run(&["topic", "alter", topic, option, change]);
+        assert!(altered.status.success(), "{}", stderr(&altered));
+        assert_eq!(stderr(&altered).contains("history of every key"), warns, "{topic} {option} {change}");
+    }
+}

@@ -17,7 +17,8 @@ use clap::Subcommand;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::output::{counted, say};
-use highwater_client::Client;
+use highwater_client::{Client, v1};
+use highwater_types::topic_config::KEYED;
 
 use super::backup::restore;
 
@@ -83,6 +84,10 @@ fn pending_note(partitions: u32) -> String {
             counted(partitions.into(), "partition")
         ),
     }
+}
+
+fn is_keyed(topic: &v1::TopicDescription) -> bool {
+    topic.configs.iter().any(|config| config.name == KEYED.name && config.value == "true")
 }
 
 fn warn_of_expiring_keys(configs: &[(String, String)]) {

@@ -8,7 +8,8 @@ use highwater_cli::output::{print_json, print_text};
 use highwater_client::{Client, v1};
 use serde_json::json;
 
-use super::warn_of_expiring_keys;
+use super::{is_keyed, warn_of_expiring_keys};
+use crate::confirm::warn_before;
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
@@ -29,6 +30,13 @@ pub struct AlterArgs {
 
 pub(super) async fn run(args: AlterArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     warn_of_expiring_keys(&args.set);
+    if let Some(loss) = loss_of_history(&args) {
+        // A released script must still run, also if its user may not describe the topic.
+        let topic = client.admin().describe_topic(&args.name, false).await;
+        if topic.is_ok_and(|topic| is_keyed(&topic)) {
+            warn_before(&format!("{} is a keyed topic, and {loss}", args.name)).await;
+        }
+    }
     let request = v1::AlterTopicConfigsRequest {
         topic: args.name.clone(),
         topic_id: String::new(),
@@ -42,5 +50,23 @@ pub(super) async fn run(args: AlterArgs, client: &Client, format: OutputFormat) 
             print_json(&json!({ "name": args.name, "metadata_version": altered.metadata_version }))
         }
         OutputFormat::Table => print_text(&format!("changed topic {}\n", args.name)),
+    }
+}
+
+/// Says how a change would shorten the histories of a keyed topic.
+fn loss_of_history(args: &AlterArgs) -> Option<&'static str> {
+    let sets = |wanted: &str, is_loss: fn(&str) -> bool| {
+        args.set.iter().any(|(name, value)| name == wanted && is_loss(value))
+    };
+    let is_limit = |value: &str| value != "-1";
+    if sets("cleanup.policy", |policy| policy.contains("compact")) {
+        Some("compaction shortens the history of every key to its newest record")
+    } else if sets("retention.ms", is_limit)
+        || sets("retention.bytes", is_limit)
+        || args.reset.iter().any(|name| name == "retention.ms")
+    {
+        Some("a limited retention deletes the oldest records from the history of every key")
+    } else {
+        None
     }
 }

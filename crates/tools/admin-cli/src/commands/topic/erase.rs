@@ -14,6 +14,7 @@ use highwater_client::{Admin, Client, Offset, PartitionIndex, v1};
 use serde_json::json;
 
 use super::compact::Compaction;
+use super::is_keyed;
 use super::remaining_copies::{self, RemainingCopy};
 use crate::wait::{PollResult, Wait};
 
@@ -78,6 +79,10 @@ pub(super) async fn run(args: EraseArgs, client: &Client, format: OutputFormat) 
 fn check_settings(topic: &v1::TopicDescription) -> Result<(), CliError> {
     for config in &topic.configs {
         let reason = match config.name.as_str() {
+            "cleanup.policy" if !config.value.contains("compact") && is_keyed(topic) => {
+                "keys can be erased only by compaction, which on this keyed topic would also shorten the history of every \
+                 other key to its newest record; nothing was changed"
+            }
             "cleanup.policy" if !config.value.contains("compact") => {
                 "keys can be erased only if the topic's cleanup.policy contains 'compact'; for other topics, see \
                  `highwater topic delete-records`"
