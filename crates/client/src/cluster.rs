@@ -145,17 +145,21 @@ impl Cluster {
     pub(crate) async fn topic(&self, name: &str) -> Result<TopicMetadata, ClientError> {
         let request = DescribeTopicsRequest { names: vec![name.to_owned()], ..Default::default() };
         let response = self.describe_topics(request).await?;
-        if self.cache.read().lacks_nodes() {
-            // Ignore errors: without node addresses, requests can still go through any server, just more
-            // slowly.
-            let _ = self.describe_cluster().await;
-        }
+        self.learn_nodes().await;
         let result = response.results.into_iter().next().and_then(|result| result.result);
         match result.ok_or_else(|| self.protocol("no result for a topic"))? {
             describe_topics_result::Result::Error(detail) => Err(detail.into()),
             describe_topics_result::Result::Topic(topic) => {
                 TopicMetadata::of(&topic).ok_or_else(|| self.protocol("a topic without partitions"))
             }
+        }
+    }
+
+    /// Fetches the addresses of the nodes if some are missing, so that the client outlives its first servers. Cancel-safe.
+    pub(crate) async fn learn_nodes(&self) {
+        if self.cache.read().lacks_nodes() {
+            // Without the addresses, requests can still go through the first servers.
+            let _ = self.describe_cluster().await;
         }
     }
 

@@ -136,7 +136,11 @@ impl Queue {
             let (queue, virtual_host) = (self.name.to_string(), self.cluster.virtual_host.clone());
             async move { server.queues().init_queue_writer(InitQueueWriterRequest { queue, virtual_host }).await }
         };
-        let first = async { Ok(client.send_until(deadline, 0, init, on_retry).await?.token) };
+        let first = async {
+            let token = client.send_until(deadline, 0, init, on_retry).await?.token;
+            self.cluster.learn_nodes().await;
+            Ok(token)
+        };
         request.token = self.cluster.writers.take(&self.name, first).await?;
         let put = |server: Server| {
             let request = request.clone();

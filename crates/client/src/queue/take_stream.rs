@@ -52,7 +52,8 @@ impl TakeStream {
         match &opened {
             Err(ClientError::Connection { .. }) => connections.mark_failed(&address),
             Err(error) if error.is_retriable() => connections.switch_from(&address),
-            _ => {}
+            Err(_) => {}
+            Ok(_) => cluster.learn_nodes().await,
         }
         opened
     }
