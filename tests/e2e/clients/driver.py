@@ -35,6 +35,7 @@ _BUILDS: dict[str, tuple[str, Callable[[], list[object]]]] = {
     "asyncio": ("python3", lambda: [*python(), DRIVERS / "asyncio_driver.py"]),
     "go": ("go", lambda: built_by(DRIVERS / "go/build")),
     "typescript": ("npm", lambda: built_by(DRIVERS / "typescript/build")),
+    "rust": ("cargo", lambda: built_by(DRIVERS / "rust/build")),
 }
 CLIENTS = os.environ.get("HIGHWATER_CLIENTS", ",".join(_BUILDS)).split(",")
 _numbers = itertools.count(1)

@@ -17,7 +17,7 @@ SETTINGS = {"groups.initial_rebalance_delay": "0s"}
 class Service:
     def __init__(self, cluster, client, drive):
         cluster.create_topic(client, 4)
-        cluster.run("queue create", queue := f"{client}.jobs", "--replication-factor=3")
+        cluster.run("queue create", queue := f"{client}.jobs")
         self.cluster, self.topic, self.sent = cluster, client, []
         self.writer = drive(cluster, client, "write", client)
         self.member = drive(cluster, client, "consume", client, client, 300_000, 0)

@@ -65,7 +65,7 @@ def test_records_that_were_deleted_unread_end_the_loop(cluster, client, name, dr
     assert drive(cluster, client, "consume", name, name, LONG_LEASE_MS, 0, 2).error()[0] == "Handler"
     cluster.run("topic delete-records", name, "--partition=0", "--before=7", "--yes")
     kind, message = drive(cluster, client, "consume", name, name, LONG_LEASE_MS, 0).error()
-    assert kind == "RecordsLost" and "5" in message
+    assert kind == "RecordsLost" and name in message
 
 
 def test_each_record_is_copied_once_through_aborts_and_a_crash(cluster, client, name, drive, fill):

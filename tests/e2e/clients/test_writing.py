@@ -69,6 +69,10 @@ def test_a_writer_goes_on_after_its_topic_was_created_again(cluster, client, nam
     for count, line in enumerate(numbered(2), 1):
         cluster.create_topic(name, 1)
         writer.feed([line])
+        # The Rust producer fails the record with which it notices the change.
+        if client == "rust" and count == 2:
+            writer.wait_for("failed")
+            writer.feed([line])
         writer.wait_for("acked", count)
         assert cluster.records(name) == [line]
         cluster.run("topic delete", name, "--yes")
