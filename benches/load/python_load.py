@@ -1,4 +1,4 @@
-"""Writes or reads keyed records with gRPC's stubs or confluent-kafka, and prints the CPU time for each as JSON.
+"""Writes or reads keyed records with gRPC's stubs, our package or confluent-kafka, and prints the time for each as JSON.
 
     python_load.py LOAD SERVERS TOPIC RECORDS NODE_PID...
 
@@ -7,6 +7,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import sys
@@ -15,6 +16,7 @@ import uuid
 from collections.abc import Callable, Sequence
 
 import grpc
+import highwater_client
 from confluent_kafka import Consumer, KafkaError, Producer
 from highwater.v1.record_service_pb2 import CommitRequest, InitWriterRequest, PollRequest, WriteRequest
 from highwater.v1.record_service_pb2_grpc import RecordServiceStub
@@ -48,6 +50,27 @@ class Load:
                 add(key=key, value=value)
             token = node.Write(request, timeout=PATIENCE_SECONDS).token
         self._report()
+
+    def write_singly(self, tasks: int) -> None:
+        """Each task waits for each of its records."""
+        async def write_share(log: highwater_client.aio.Client, key: bytes, value: bytes) -> None:
+            for _ in range(self._records // tasks):
+                await log.write(self._topic, value, key=key)
+
+        async def write_all() -> None:
+            async with highwater_client.aio.connect(self._servers) as log:
+                await log.write(self._topic, b"first")
+                self._start()
+                await asyncio.gather(*(write_share(log, *RECORDS[task % len(RECORDS)]) for task in range(tasks)))
+                self._report()
+
+        asyncio.run(write_all())
+
+    def write_from_500_tasks(self) -> None:
+        self.write_singly(500)
+
+    def write_from_2000_tasks(self) -> None:
+        self.write_singly(2000)
 
     def poll(self, max_records: int = RECORDS_PER_CALL) -> None:
         node, read_bytes = self._stub(), 0
@@ -127,14 +150,14 @@ class Load:
             sys.exit(f"read {read_bytes / VALUE_BYTES} records instead of {self._records}")
         return read_bytes < self._records * VALUE_BYTES
 
-    def _cpu_seconds(self) -> dict[str, float]:
-        return {"client_us": time.process_time(), "nodes_us": sum(map(time.clock_gettime, self._node_clocks))}
+    def _seconds(self) -> dict[str, float]:
+        return {"client_us": time.process_time(), "nodes_us": sum(map(time.clock_gettime, self._node_clocks)), "wall_us": time.monotonic()}
 
     def _start(self) -> None:
-        self._before = self._cpu_seconds()
+        self._before = self._seconds()
 
     def _report(self) -> None:
-        print(json.dumps({name: (now - self._before[name]) * 1e6 / self._records for name, now in self._cpu_seconds().items()}))
+        print(json.dumps({name: (now - self._before[name]) * 1e6 / self._records for name, now in self._seconds().items()}))
 
 
 if __name__ == "__main__":

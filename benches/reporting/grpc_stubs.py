@@ -1,4 +1,4 @@
-"""Python's generated gRPC stubs beside confluent-kafka, on the same three nodes."""
+"""Python's generated gRPC stubs beside confluent-kafka and beside our package, on the same three nodes."""
 
 from __future__ import annotations
 
@@ -23,6 +23,7 @@ CONFLUENT_KAFKA = {
     "produce_alike": "flushes after 500 records", "produce": "`linger.ms=100`",
     "consume_alike": "fetches and commits 500 records", "consume": "default fetch sizes and commits",
 }
+PACKAGE = {"write_from_500_tasks": "single `write` calls of 500 tasks", "write_from_2000_tasks": "single `write` calls of 2,000 tasks"}
 # The rows, by their topic. All readers get the same batches.
 COMPARISONS = {
     "written": [("write", "produce_alike"), ("write", "produce")],
@@ -31,10 +32,11 @@ COMPARISONS = {
 
 
 class Cost(NamedTuple):
-    """CPU time for each record."""
+    """Time for each record."""
 
     client_us: float
     nodes_us: float
+    wall_us: float
 
 
 def grpc_stubs(servers: Servers, rounds: int) -> Iterator[str]:
@@ -70,13 +72,33 @@ def grpc_stubs(servers: Servers, rounds: int) -> Iterator[str]:
             )
 
 
+def python_package(servers: Servers, rounds: int) -> Iterator[str]:
+    python, cluster = python_with_stubs(), servers.highwater(3)
+    cluster.create_topic("written", PARTITIONS)
+
+    def rate(load: str) -> float:
+        wait_until_quiet([cluster])
+        printed = run(python, BENCHES / "load/python_load.py", load, cluster.addresses("grpc"), "written", RECORDS, *cluster.pids)
+        return 1e6 / Cost(**json.loads(printed)).wall_us
+
+    loads = ["write", *PACKAGE]
+    rate("write")
+    turns = [{loads[place]: rate(loads[place]) for place in order_of_turns(len(loads), number)} for number in range(rounds)]
+    yield heading("load", "records/s", "to the stub")
+    yield row("the stub, 500 records in each `Write`", rounded(median(turn["write"] for turn in turns)), "")
+    for load, title in PACKAGE.items():
+        yield row(title, rounded(median(turn[load] for turn in turns)), spread([turn[load] / turn["write"] for turn in turns]))
+
+
 def python_with_stubs() -> Path:
-    """Returns a Python with the example's packages, confluent-kafka, and the stubs of this checkout."""
-    requirements, protos = BENCHES.parent / "examples/python/requirements.txt", BENCHES.parent / "proto"
+    """Returns a Python with confluent-kafka, and the package and the stubs of this checkout."""
+    package, protos = BENCHES.parent / "clients/python", BENCHES.parent / "proto"
+    requirements = package / "requirements-dev.txt"
     folder = installed(f"benches/confluent-kafka-{CONFLUENT_KAFKA_VERSION}", [requirements], lambda folder: [
         [sys.executable, "-m", "venv", folder],
         [folder / "bin/pip", "install", "--requirement", requirements, f"confluent-kafka=={CONFLUENT_KAFKA_VERSION}"],
     ])
     protoc = [folder / "bin/python", "-m", "grpc_tools.protoc", f"--proto_path={protos}", "--python_out=.", "--grpc_python_out=."]
     install([*protoc, *protos.glob("highwater/v1/*.proto")], next(folder.glob("lib/*/site-packages")))
+    install([folder / "bin/pip", "install", "--no-deps", package], folder)
     return folder / "bin/python"

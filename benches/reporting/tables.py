@@ -18,7 +18,7 @@ from .direct_writes import direct_writes
 from .disturbances import disturbances
 from .failover import failover
 from .growth import growth
-from .grpc_stubs import CONFLUENT_KAFKA_VERSION, grpc_stubs
+from .grpc_stubs import CONFLUENT_KAFKA_VERSION, grpc_stubs, python_package
 from .idle_clients import idle_clients
 from .idle_partitions import idle_partitions
 from .keys import keys
@@ -112,7 +112,7 @@ TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
     "busy-partitions": busy_partitions, "bursts": bursts, "equal-durability": equal_durability, "fanout": fanout,
     "nats": nats, "queues": queues, "idle-queues": idle_queues, "compaction": compaction, "bucket": bucket,
     "bucket-requests": bucket_requests, "memory-limit": memory_limit, "limited-disks": limited_disks,
-    "direct-writes": direct_writes, "grpc": grpc_stubs,
+    "direct-writes": direct_writes, "grpc": grpc_stubs, "python": python_package,
 }
 WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "schemas": schemas,
