@@ -108,6 +108,21 @@ def test_a_transaction_commits_the_records_up_to_the_current_one(node):
     """)
 
 
+def test_records_that_will_come_again_cannot_be_used_in_a_second_transaction(node):
+    run(node, python(), """
+        from contextlib import suppress
+        with highwater.connect() as log:
+            log.create_topic("again")
+            log.write("again", "once")
+            for page in (consumer := log.consume("again", group="again")).pages():
+                with suppress(ZeroDivisionError), log.transaction("again", consumer=consumer):
+                    1 / 0
+                with suppress(highwater.InvalidRequest), log.transaction("again", consumer=consumer):
+                    sys.exit("it has begun")
+                break
+    """)
+
+
 def test_a_transaction_that_has_timed_out_or_lost_a_write_has_no_effect_and_the_next_one_works(node):
     run(node, python(), """
         from contextlib import suppress

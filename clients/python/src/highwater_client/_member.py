@@ -67,6 +67,11 @@ class Member:
         self._leaving = self._leaving or asyncio.create_task(self._leave())
         await asyncio.shield(self._leaving)
 
+    def begin_transaction(self) -> None:
+        """After an abort, the program still holds records that will come again. Their results would be written twice."""
+        if not self._handed_out:
+            raise InvalidRequest("the consumer has no current record: after an abort, continue its loop, which brings the records again")
+
     async def commit_in(self, transaction: v1.TransactionHandle) -> bool:
         """Adds the records that were handed out to a transaction. Returns whether there were any."""
         if self._handed_out == self._committed:

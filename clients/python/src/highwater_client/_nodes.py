@@ -100,10 +100,11 @@ class Nodes:
     async def call(
         self, request: Message, *, timeout: float | None = None, attempt: float = ATTEMPT_SECONDS, over: Connections | None = None
     ) -> Any:
-        """Repeats the same request until `timeout`, to which the request's own `wait_ms` is added."""
+        """Repeats the same request until `timeout`, to which the request's own wait is added."""
         method, payload = _method(request, is_stream=False), request.SerializeToString()
         timeout = self.timeout if timeout is None else timeout
-        began, extra = monotonic(), getattr(request, "wait_ms", 0) / 1000 + len(payload) / _BYTES_PER_SECOND_MIN
+        wait_ms = getattr(request, "wait_ms", 0) + getattr(request, "max_wait_ms", 0)
+        began, extra = monotonic(), wait_ms / 1000 + len(payload) / _BYTES_PER_SECOND_MIN
         deadline, attempt, pause, timeouts = began + timeout + extra, min(attempt, timeout / 3), _PAUSE_SECONDS_MIN, 0
         problems: dict[str, Unavailable] = {}
         while True:

@@ -29,6 +29,8 @@ class TransactionalId:
     @asynccontextmanager
     async def transaction(self, member: Member | None, timeout_ms: int) -> AsyncIterator[Writer]:
         is_committed = False
+        if member:
+            member.begin_transaction()
         try:
             async with self._turn:
                 handle = await self._begin(timeout_ms)
