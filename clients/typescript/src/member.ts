@@ -1,0 +1,258 @@
+// A member of a consumer group: which records of its page are finished, and when it commits them.
+//
+// It polls with `manualCommit`, so a record is committed only after the program has finished it.
+// Invariant: committed ≤ finished ≤ handed out ≤ the length of the page.
+
+import { MESSAGE_BYTES_MAX } from "./connections.js";
+import {
+    Closed,
+    fromDetail,
+    HighwaterError,
+    InvalidRequest,
+    RecordsLost,
+    TransactionAborted,
+    Unsupported,
+} from "./errors.js";
+import type { Nodes } from "./nodes.js";
+import { recordsOf, startPosition, type Start, type StoredRecord } from "./records.js";
+import { Stop, type Stoppable } from "./stop.js";
+import { RecordService, type TransactionHandle } from "./v1.js";
+import { abortable, shareEventLoop } from "./waiting.js";
+
+const POLL_WAIT_MS = 2000;
+// Bounds the work that a crash repeats.
+const COMMIT_MS = 1000;
+// A join that was given up could be executed after the member has left. Its partitions would then wait for a lease.
+const STOP_GRACE_MS = 400;
+const LEAVE_MS = 10_000;
+const OLD_NODE = "a node before version 0.6 commits only whole pages";
+
+const { commit, poll } = RecordService.method;
+
+/** How a process takes part in a group. */
+export interface ConsumeOptions extends Stoppable {
+    /** The members of a group share the partitions. */
+    group: string;
+    /** Where the group begins in a partition that it has never read. By default `"earliest"`. */
+    start?: Start;
+    /** A name that a restarted process keeps, so that it has its partitions at once after a crash. */
+    instanceId?: string;
+    /** The time that one record may take, by default five minutes. After a crash, the other members wait this long. */
+    leaseMs?: number;
+    /** The size of a page. By default 500 records, or 1 MB. */
+    maxRecords?: number;
+    /** Gets `RecordsLost`, and the errors of single partitions, which otherwise end the loop. */
+    onError?: (error: HighwaterError) => unknown;
+}
+
+/**
+ * A member of a group, for one `for await` loop. A record is finished when the loop asks for the next one.
+ *
+ * Finished records are committed every second, and when the loop ends. The record at which `break` or an exception
+ * leaves the loop is not finished, and comes again.
+ */
+export interface Consumer extends AsyncIterable<StoredRecord> {
+    /** Loops over pages instead of records. A page is finished as a whole, and must take less than the lease. */
+    pages(): AsyncIterable<StoredRecord[]>;
+    /** Ends the loop once its current record is finished. */
+    stop(): void;
+}
+
+/** @internal */
+export class Member implements Consumer {
+    readonly #nodes: Nodes;
+    readonly #options: ConsumeOptions;
+    /** The client's members whose loops run. */
+    readonly #running: Set<Member>;
+    readonly #request;
+    readonly #stop = new Stop();
+    #advancing: Promise<unknown> = Promise.resolve();
+    #leaving?: Promise<void>;
+    #hasStarted = false;
+    #hasWarned = false;
+    #page: StoredRecord[] = [];
+    #committed = 0;
+    #finished = 0;
+    #handedOut = 0;
+
+    constructor(nodes: Nodes, topics: string[], options: ConsumeOptions, running: Set<Member>) {
+        const { group, start, instanceId, leaseMs = 300_000, maxRecords } = options;
+        this.#nodes = nodes;
+        this.#options = options;
+        this.#running = running;
+        this.#request = {
+            group,
+            topics,
+            instanceId,
+            maxRecords,
+            token: "",
+            start: startPosition(start),
+            leaseMs: Math.max(1, Math.ceil(leaseMs)),
+            manualCommit: true,
+            waitMs: POLL_WAIT_MS,
+            maxMessageBytes: MESSAGE_BYTES_MAX,
+            clientId: "highwater-client-typescript",
+        };
+    }
+
+    [Symbol.asyncIterator](): AsyncIterator<StoredRecord> {
+        return this.#loop(() => this.#page[this.#handedOut++]);
+    }
+
+    pages(): AsyncIterable<StoredRecord[]> {
+        return this.#loop(() => {
+            this.#handedOut = this.#page.length;
+            return this.#page.slice(this.#finished);
+        });
+    }
+
+    stop(): void {
+        this.#stop.set();
+    }
+
+    /** Commits what is finished, and hands the partitions over. */
+    leave(): Promise<void> {
+        this.stop();
+        // The loop reports a failure of its own call.
+        return (this.#leaving ??= this.#advancing.catch(() => {}).then(() => this.#leave()));
+    }
+
+    /** Adds the records that were handed out to a transaction. Returns whether there were any. */
+    async commitIn(transaction: TransactionHandle, signal?: AbortSignal): Promise<boolean> {
+        if (this.#handedOut === this.#committed) return false;
+        const request = { ...this.#commitRequest(this.#handedOut), transaction };
+        try {
+            await this.#nodes.call(commit, request, { signal });
+            return true;
+        } catch (error) {
+            if (isLostMember(error)) {
+                throw new TransactionAborted(
+                    `another member may have the consumed records: ${error.message}`,
+                    error.code,
+                );
+            }
+            if (!(error instanceof InvalidRequest && request.abandon)) throw error;
+            throw new Unsupported(`${OLD_NODE}: use one transaction for each of pages()`, "UNSUPPORTED");
+        }
+    }
+
+    endTransaction(isCommitted: boolean): void {
+        if (isCommitted) this.#committed = this.#finished = this.#handedOut;
+        else this.#dropPage();
+    }
+
+    async *#loop<T>(handOut: () => T): AsyncGenerator<T, void> {
+        if (this.#hasStarted) throw new Closed("a consumer serves one loop: call consume again");
+        this.#hasStarted = true;
+        this.#running.add(this);
+        const forget = this.#stop.listen(this.#options);
+        try {
+            for (let commitAt = 0; !this.#stop.isSet; await shareEventLoop()) {
+                if (this.#finished === this.#page.length || performance.now() >= commitAt) {
+                    await (this.#advancing = this.#stop.unlessSet(STOP_GRACE_MS, (signal) => this.#advance(signal)));
+                    if (this.#stop.isSet) break;
+                    commitAt = performance.now() + Math.min(COMMIT_MS, this.#request.leaseMs / 4);
+                }
+                yield handOut();
+                this.#finished = this.#handedOut;
+            }
+        } finally {
+            await this.leave().finally(forget);
+            this.#running.delete(this);
+        }
+    }
+
+    /** The next poll starts at the group's offsets. */
+    #dropPage(): void {
+        this.#page = [];
+        this.#committed = this.#finished = this.#handedOut = 0;
+    }
+
+    /** Commits what is finished, and waits until there are records. */
+    async #advance(signal: AbortSignal): Promise<void> {
+        if (this.#committed < this.#page.length) await this.#commit(signal);
+        while (this.#finished === this.#page.length && !this.#stop.isSet) await this.#poll(signal);
+    }
+
+    async #commit(signal: AbortSignal): Promise<void> {
+        const request = this.#commitRequest(this.#finished);
+        try {
+            const response = await this.#nodes.call(
+                commit,
+                { ...request, renew: request.abandon },
+                { timeoutMs: Infinity, signal },
+            );
+            this.#committed = this.#finished;
+            if (response.shouldPoll) this.#dropPage();
+        } catch (error) {
+            if (isLostMember(error)) return this.#dropPage();
+            if (!(error instanceof InvalidRequest && request.abandon)) throw error;
+            if (this.#hasWarned) return;
+            this.#hasWarned = true;
+            this.#nodes.warn(
+                `${OLD_NODE}, so each page must be finished within one lease: upgrade it, or lower maxRecords`,
+            );
+        }
+    }
+
+    async #poll(signal: AbortSignal): Promise<void> {
+        this.#dropPage();
+        const polled = await this.#nodes.call(poll, this.#request, { timeoutMs: Infinity, signal });
+        this.#request.token = polled.token;
+        const { group, onError } = this.#options;
+        if (polled.leaseExpired) {
+            this.#nodes.warn(
+                `the lease in group ${group} has expired, so records may come again: raise leaseMs for a slow handler`,
+            );
+        }
+        const errors = polled.errors.filter(({ retriable }) => !retriable).map(fromDetail);
+        if (polled.lostRecords) {
+            const loss = `retention has deleted ${polled.lostRecords} records before group ${group} has read them`;
+            errors.unshift(
+                new RecordsLost(`${loss}; to go on without them, reset the group's offsets, or pass onError`),
+            );
+        }
+        for (const error of errors) {
+            if (!onError) throw error;
+            // It may close the client, which waits for this poll. The signal then ends the wait.
+            await abortable(Promise.resolve(onError(error)), signal);
+        }
+        this.#page = recordsOf(polled.records);
+    }
+
+    async #leave(): Promise<void> {
+        if (!this.#request.token) return;
+        const deadline = performance.now() + LEAVE_MS;
+        const inTime = () => ({ timeoutMs: deadline - performance.now() });
+        try {
+            // A node before version 0.6 would ignore the offsets of the next request.
+            if (this.#committed < this.#finished && this.#finished === this.#page.length) {
+                await this.#nodes.call(commit, this.#commitRequest(this.#finished), inTime());
+                this.#dropPage();
+            }
+            const count = this.#finished - this.#committed;
+            const request = { ...this.#commitRequest(this.#finished), leave: true, abandon: true };
+            const { isPartial } = await this.#nodes.call(commit, request, inTime());
+            if (count && !isPartial) this.#nodes.warn(`${OLD_NODE}, so ${count} finished records will come again`);
+        } catch (error) {
+            const [{ group }, count] = [this.#request, this.#finished - this.#committed];
+            this.#nodes.warn(
+                `cannot leave group ${group}, so up to ${count} finished records may come again: ${error}`,
+            );
+        }
+    }
+
+    /** Commits the first records of the page. */
+    #commitRequest(count: number) {
+        const abandon = count < this.#page.length;
+        const ends = new Map<string, { topic: string; partition: number; offset: bigint }>();
+        for (const { topic, partition, offset } of abandon ? this.#page.slice(this.#committed, count) : []) {
+            ends.set(`${topic}/${partition}`, { topic, partition, offset: offset + 1n });
+        }
+        return { group: this.#request.group, token: this.#request.token, abandon, offsets: [...ends.values()] };
+    }
+}
+
+function isLostMember(error: unknown): error is HighwaterError {
+    return error instanceof HighwaterError && ["FENCED_MEMBER", "UNKNOWN_MEMBER"].includes(error.code);
+}

@@ -1,0 +1,174 @@
+// Reads without a group: a topic, the history of a key, or the changes of many keys.
+
+import type { MessageInitShape } from "@bufbuild/protobuf";
+import { Connections, MESSAGE_BYTES_MAX } from "./connections.js";
+import { fromDetail, Unavailable, Unsupported } from "./errors.js";
+import type { Attempts, Nodes } from "./nodes.js";
+import { recordsOf, startPosition, type Start, type StoredRecord } from "./records.js";
+import { RecordService, type ReadRequestSchema, type ReadResponse } from "./v1.js";
+import { onAbort, shareEventLoop, type Abortable } from "./waiting.js";
+
+const WAIT_MS = 2000;
+// The abort of a transaction wakes no reader.
+const HELD_BACK_WAIT_MS = 200;
+// Hundreds of idle keys should cost the nodes little. A watcher notices a paused node only after this time.
+const WATCH_WAIT_MS = 15_000;
+// Well below the 256 calls that a connection carries, and nginx's 128.
+const KEYS_PER_CONNECTION = 100;
+
+type Request = MessageInitShape<typeof ReadRequestSchema>;
+
+/** What to read of a topic. */
+export interface ReadOptions {
+    /** By default `"earliest"`. */
+    start?: Start;
+    /** From a `Page`. Replaces `start` and `partitions`. */
+    cursor?: string;
+    /** By default all. */
+    partitions?: Iterable<number>;
+    /** Whether the loop waits for new records at the end. */
+    follow?: boolean;
+    /** With `follow`, ends the loop. Otherwise the loop throws its reason, so that no part passes for the whole. */
+    signal?: AbortSignal;
+}
+
+/** Records that were read together. */
+export interface Page {
+    records: StoredRecord[];
+    /** Continues after these records, also in another process. */
+    cursor: string;
+}
+
+/** The records of a key. Pass it to `append` as `ifUnchanged`. */
+export interface History {
+    readonly topic: string;
+    readonly key: Buffer;
+    /** Oldest first. */
+    readonly records: readonly StoredRecord[];
+    /** The newest value, or `null` if there is none. */
+    readonly value: Buffer | null;
+    /** The key has no newer record before this offset. */
+    readonly nextOffset: bigint;
+    /** Where `since` goes on. The result of `latest` has none, because its cursor would skip records. */
+    readonly cursor?: string;
+}
+
+/** @internal */
+export async function* pages(nodes: Nodes, topic: string, options: ReadOptions): AsyncGenerator<Page, void> {
+    const { start, cursor, partitions = [], follow, signal } = options;
+    const request: Request = { topic, start: startPosition(start), cursor, partitions: [...partitions] };
+    try {
+        for (let isLast = false; !isLast; request.waitMs = follow ? WAIT_MS : 0) {
+            const response = await nextPage(nodes, request, { timeoutMs: follow ? Infinity : undefined, signal });
+            isLast = response.isAtEnd && !follow;
+            if (response.records.length || isLast)
+                yield { records: recordsOf(response.records), cursor: response.cursor };
+        }
+    } catch (error) {
+        if (!(follow && signal?.aborted)) throw error;
+    }
+}
+
+/** @internal */
+export async function* records(nodes: Nodes, topic: string, options: ReadOptions): AsyncGenerator<StoredRecord, void> {
+    for await (const page of pages(nodes, topic, options)) {
+        for (const record of page.records) {
+            await shareEventLoop();
+            if (options.follow && options.signal?.aborted) return;
+            options.signal?.throwIfAborted();
+            yield record;
+        }
+    }
+}
+
+/** @internal */
+export async function history(
+    nodes: Nodes,
+    topic: string,
+    key: Buffer,
+    { onlyLatest, since, signal }: Abortable & { onlyLatest?: boolean; since?: History },
+): Promise<History> {
+    const request: Request = { topic, partitionOfKey: key, onlyKey: true, onlyLatest, cursor: since?.cursor };
+    const found = since?.cursor ? [...since.records] : [];
+    const deadline = performance.now() + nodes.timeoutMs;
+    for (;;) {
+        const response = await nextPage(nodes, request, { signal });
+        found.push(...recordsOf(response.records));
+        // Acknowledged records behind an open transaction belong to the history too.
+        if (response.isAtEnd && !response.heldBack) {
+            const [nextOffset] = Object.values(response.nextOffsets);
+            const end = { topic, key, value: found.at(-1)?.value ?? null, nextOffset };
+            return onlyLatest
+                ? { ...end, records: found.slice(-1) }
+                : { ...end, records: found, cursor: response.cursor };
+        }
+        if (response.heldBack && performance.now() > deadline) {
+            throw new Unavailable(
+                `a record of the key in '${topic}' waits for an open transaction`,
+                "DEADLINE_EXCEEDED",
+            );
+        }
+        request.waitMs = response.heldBack ? HELD_BACK_WAIT_MS : 0;
+    }
+}
+
+/** @internal */
+export async function* watch(
+    nodes: Nodes,
+    topic: string,
+    keys: Buffer[],
+    { history, signal }: Abortable & { history?: boolean },
+): AsyncGenerator<StoredRecord, void> {
+    // Waiting calls have connections of their own, so that they never hold up a write.
+    const connections = Array.from(
+        { length: Math.ceil(keys.length / KEYS_PER_CONNECTION) },
+        () => new Connections(nodes.profile),
+    );
+    const close = () => connections.forEach((each) => each.close());
+    const forget = onAbort([signal, nodes.connections.closed], close);
+    // A key is read again only after its records are handed out, so it has at most one page in memory.
+    const answered: { request: Request; over: Connections; response: Promise<ReadResponse> }[] = [];
+    let wake = () => {};
+    const read = (request: Request, over: Connections) => {
+        const response = nextPage(nodes, request, { timeoutMs: Infinity, over });
+        const announce = () => {
+            answered.push({ request, over, response });
+            wake();
+        };
+        response.then(announce, announce);
+    };
+    try {
+        for (const [index, key] of keys.entries()) {
+            const request = { topic, partitionOfKey: key, onlyKey: true, onlyLatest: !history };
+            read(request, connections[Math.floor(index / KEYS_PER_CONNECTION)]);
+        }
+        while (keys.length) {
+            if (!answered.length) await new Promise<void>((resolve) => (wake = resolve));
+            const { request, over, response } = answered.shift()!;
+            for (const record of recordsOf((await response).records)) {
+                await shareEventLoop();
+                over.closed.throwIfAborted();
+                yield record;
+            }
+            read({ ...request, waitMs: WATCH_WAIT_MS }, over);
+        }
+    } catch (error) {
+        if (!signal?.aborted) throw error;
+    } finally {
+        forget();
+        close();
+    }
+}
+
+/** Moves the request's cursor. */
+async function nextPage(nodes: Nodes, request: Request, attempts: Attempts): Promise<ReadResponse> {
+    request.maxMessageBytes = MESSAGE_BYTES_MAX;
+    const response = await nodes.call(RecordService.method.read, request, attempts);
+    const lasting = response.errors.find(({ retriable }) => !retriable);
+    if (lasting) throw fromDetail(lasting);
+    if (request.onlyKey && !response.onlyKey) {
+        throw new Unsupported("a node before version 0.5 cannot read the records of one key", "UNSUPPORTED");
+    }
+    request.cursor = response.cursor;
+    return response;
+}
