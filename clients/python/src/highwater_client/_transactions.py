@@ -33,7 +33,7 @@ class TransactionalId:
             member.begin_transaction()
         try:
             async with self._turn:
-                handle = await self._begin(timeout_ms)
+                handle = await self._begin(timeout_ms, has_consumer=member is not None)
                 writer = Writer(self._nodes, handle)
                 try:
                     yield writer
@@ -54,14 +54,18 @@ class TransactionalId:
             if member:
                 member.end_transaction(is_committed)
 
-    async def _begin(self, timeout_ms: int) -> v1.TransactionHandle:
+    async def _begin(self, timeout_ms: int, has_consumer: bool) -> v1.TransactionHandle:
         if self._fenced:
             raise self._fenced
-        if self._unended:
+        if unended := self._unended:
             try:
-                await self._end(self._unended)
+                await self._end(unended)
             except TransactionAborted:
                 await self._end(v1.EndTransactionRequest(transaction=self._next))
+            else:
+                if unended.commit and has_consumer:
+                    # The consumer has polled while that commit was open, so its page may have records that are now committed.
+                    raise TransactionAborted("the transaction before this one was committed only now")
         if self._next is None:
             response = await self._nodes.call(v1.InitTransactionsRequest(transactional_id=self._name, timeout_ms=timeout_ms))
             self._next, self._timeout_ms = response.next, timeout_ms
