@@ -117,6 +117,14 @@ export class Member implements Consumer {
         return (this.#leaving ??= this.#advancing.catch(() => {}).then(() => this.#leave()));
     }
 
+    /** After an abort, the program still holds records that will come again. Their results would be written twice. */
+    beginTransaction(): void {
+        if (this.#handedOut) return;
+        throw new InvalidRequest(
+            "the consumer has no current record: after an abort, continue its loop, which brings the records again",
+        );
+    }
+
     /** Adds the records that were handed out to a transaction. Returns whether there were any. */
     async commitIn(transaction: TransactionHandle, signal?: AbortSignal): Promise<boolean> {
         if (this.#handedOut === this.#committed) return false;

@@ -65,7 +65,7 @@ export class Nodes {
         this.connections.close();
     }
 
-    /** Repeats the same request until the timeout, to which the request's own `waitMs` is added. */
+    /** Repeats the same request until the timeout, to which the request's own wait is added. */
     async call<I extends DescMessage, O extends DescMessage>(
         method: Method<I, O>,
         request: MessageInitShape<I>,
@@ -73,7 +73,8 @@ export class Nodes {
     ): Promise<MessageShape<O>> {
         const payload = toBinary<I>(method.input, create<I>(method.input, request));
         const began = performance.now();
-        const extraMs = ((request as { waitMs?: number }).waitMs ?? 0) + payload.length / BYTES_PER_MS_MIN;
+        const { waitMs = 0, maxWaitMs = 0 } = request as { waitMs?: number; maxWaitMs?: number };
+        const extraMs = waitMs + maxWaitMs + payload.length / BYTES_PER_MS_MIN;
         const leftMs = () => began + timeoutMs + extraMs - performance.now();
         const problems = new Map<string, string>();
         attemptMs = Math.min(attemptMs, timeoutMs / 3);

@@ -37,6 +37,7 @@ export class TransactionalId {
     }
 
     async transact<T>(terms: Terms, block: (writer: Writer) => T): Promise<Awaited<T>> {
+        terms.member?.beginTransaction();
         const earlier = this.#turn;
         let release!: () => void;
         const released = new Promise<void>((resolve) => (release = resolve));
@@ -56,7 +57,7 @@ export class TransactionalId {
     }
 
     async #run<T>({ member, timeoutMs, signal }: Terms, block: (writer: Writer) => T): Promise<Awaited<T>> {
-        const transaction = await this.#begin(timeoutMs, signal);
+        const transaction = await this.#begin(timeoutMs, member !== undefined, signal);
         const writer = new Writer(this.#nodes, transaction);
         let result: Awaited<T>;
         let hasOffsets: boolean | undefined;
@@ -80,13 +81,19 @@ export class TransactionalId {
         return result;
     }
 
-    async #begin(timeoutMs: number, signal?: AbortSignal): Promise<TransactionHandle> {
+    async #begin(timeoutMs: number, hasConsumer: boolean, signal?: AbortSignal): Promise<TransactionHandle> {
         if (this.#fenced) throw this.#fenced;
+        let isCommittedLate = this.#unended?.commit;
         try {
             if (this.#unended) await this.#end(this.#unended, { signal });
         } catch (error) {
             if (!(error instanceof TransactionAborted)) throw error;
             await this.#end({ transaction: this.#next }, { signal });
+            isCommittedLate = false;
+        }
+        // The consumer has polled while that commit was open, so its page may have records that are now committed.
+        if (isCommittedLate && hasConsumer) {
+            throw new TransactionAborted("the transaction before this one was committed only now");
         }
         if (!this.#next) {
             const request = { transactionalId: this.#name, timeoutMs };

@@ -57,6 +57,17 @@ def test_a_cursor_continues_and_a_record_keeps_its_parts(node):
     """)
 
 
+def test_a_history_since_the_latest_record_skips_none(node):
+    run(node, python(), """
+        with highwater.connect() as log:
+            log.create_topic("since", config={"keyed": True})
+            log.append("since", "ada", "a", "b", if_unchanged=log.latest("since", "ada"))
+            log.append("since", "ada", "c", "d", if_unchanged=(latest := log.latest("since", "ada")))
+            assert latest.value == b"b"
+            assert b"".join(record.value for record in log.history("since", "ada", since=latest).records) == b"abcd"
+    """)
+
+
 def test_a_trace_goes_from_the_writer_to_the_reader(node):
     run(node, python(), """
         from opentelemetry import trace

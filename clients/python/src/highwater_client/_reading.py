@@ -41,7 +41,10 @@ async def history(nodes: Nodes, request: v1.ReadRequest, earlier: list[Record]) 
         records += records_of(response.records)
         if response.is_at_end and not response.held_back:
             [end] = response.next_offsets.values()
-            return History(request.topic, request.partition_of_key, records[-1:] if request.only_latest else records, end, response.cursor)
+            if request.only_latest:
+                # Its cursor would skip records.
+                return History(request.topic, request.partition_of_key, records[-1:], end, "")
+            return History(request.topic, request.partition_of_key, records, end, response.cursor)
         if response.held_back and monotonic() > deadline:
             raise Unavailable(f"a record of the key in '{request.topic}' waits for an open transaction", "DEADLINE_EXCEEDED")
         # Acknowledged records behind an open transaction belong to the history too. Its abort wakes no reader.

@@ -187,7 +187,7 @@ class Client(_Writes):
         if since:
             _check_key(since, topic, key)
             request.cursor = since.cursor
-        return await _reading.history(self._nodes, request, since.records if since else [])
+        return await _reading.history(self._nodes, request, since.records if since and since.cursor else [])
 
     async def latest(self, topic: str, key: Data) -> History:
         """Like `history`, with only the newest record."""
