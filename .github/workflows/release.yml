@@ -106,6 +106,7 @@ jobs:
           sudo apt-get update
           sudo apt-get install --yes buildah
       - run: deploy/release chart
+      - run: deploy/release clients
       - run: sudo --preserve-env=IMAGE deploy/release assemble
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:

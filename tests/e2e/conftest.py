@@ -23,7 +23,7 @@ SMALL_AND_QUICK = {
 # Each of their tests needs a browser, or clusters of its own. A quick run has one test for each pattern.
 LONG_KINDS = ["backup/test_*.py", "http_api/test_console_*.py"]
 # A quick run has one test for each of these modules.
-LONG_MODULES = ["rabbitmq/test_*.py", "schemas/test_*.py"]
+LONG_MODULES = ["rabbitmq/test_*.py", "schemas/test_*.py", "clients/test_*_package.py"]
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -8,6 +8,15 @@ from harness import Cluster, skipped
 from clients.driver import CLIENTS, Driver, command_of, missing_tool
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """In a quick run, only the blocking client of Python plays all scenarios. It runs on the client for asyncio."""
+    for item in items:
+        client = item.callspec.params.get("client") if hasattr(item, "callspec") else None
+        if client in CLIENTS and client != "python" and not item.get_closest_marker("quick"):
+            item.add_marker("full")
+
+
 @pytest.fixture(params=CLIENTS)
 def client(request):
     if tool := missing_tool(request.param):

@@ -20,6 +20,7 @@ def fill(cluster, name):
     return create_and_write
 
 
+@pytest.mark.quick
 def test_sigterm_in_a_page_ends_the_member_at_once_and_repeats_no_record(cluster, client, name, drive, fill):
     sent = fill(1000, partitions=3)
     first = drive(cluster, client, "consume", name, name, LONG_LEASE_MS, 50)
