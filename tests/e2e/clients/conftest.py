@@ -1,6 +1,8 @@
 """The clients and the nodes of the scenarios."""
 
 import re
+from collections.abc import Callable, Iterator
+from typing import Any
 
 import pytest
 from harness import Cluster, skipped
@@ -9,7 +11,7 @@ from clients.driver import CLIENTS, Driver, command_of, missing_tool
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     """In a quick run, only the blocking client of Python plays all scenarios. It runs on the client for asyncio."""
     for item in items:
         client = item.callspec.params.get("client") if hasattr(item, "callspec") else None
@@ -18,14 +20,14 @@ def pytest_collection_modifyitems(items):
 
 
 @pytest.fixture(params=CLIENTS)
-def client(request):
+def client(request: pytest.FixtureRequest) -> str:
     if tool := missing_tool(request.param):
         pytest.skip(f"{tool} is not installed")
-    return request.param
+    return str(request.param)
 
 
 @pytest.fixture
-def all_clients(record_property):
+def all_clients(record_property: Callable[[str, object], None]) -> list[str]:
     """For a scenario that takes long, and which all clients therefore play at once."""
     for client in filter(missing_tool, CLIENTS):
         record_property("skipped", skipped(f"the client {client}", f"{missing_tool(client)} is not installed"))
@@ -33,23 +35,23 @@ def all_clients(record_property):
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with Cluster(tmp_path_factory.mktemp("cluster"), 3, {"groups.initial_rebalance_delay": "0s"}) as running:
         yield running
 
 
 @pytest.fixture
-def name(request):
+def name(request: pytest.FixtureRequest) -> str:
     """For a topic, group or queue that no other test has."""
     return re.sub(r"\W+", "-", request.node.name).strip("-")[-100:]
 
 
 @pytest.fixture
-def drive():
+def drive() -> Iterator[Callable[..., Driver]]:
     """Starts drivers, and kills them at the end of the test."""
     started = []
 
-    def start(*arguments, **options):
+    def start(*arguments: Any, **options: Any) -> Driver:
         started.append(Driver(*arguments, **options))
         return started[-1]
 

@@ -36,7 +36,8 @@ class Cluster:
 
     def group_session(self, requests: Iterator[GroupSessionRequest]) -> Iterator[GroupSessionResponse]:
         """Opens a session of a consumer group at one node. It lasts as long as the node answers."""
-        return self._nodes[0].GroupSession(requests)
+        responses: Iterator[GroupSessionResponse] = self._nodes[0].GroupSession(requests)
+        return responses
 
     def next_server(self) -> None:
         """Goes on with another node."""
