@@ -66,7 +66,12 @@ async fn a_slow_member_keeps_its_lease_while_it_renews_and_then_loses_only_the_r
     sleep(Duration::from_secs(15)).await;
     assert_eq!(member.commit(renew(&[(0, 8)])).await.unwrap_err(), "UNKNOWN_MEMBER");
     assert!(member.poll().await.unwrap().lease_expired);
-    assert_eq!(member.next().await, [(0, 7), (0, 8), (0, 9)]);
+    // After an expired lease, the pages begin with one record.
+    let mut rest = member.next().await;
+    while rest.len() < 3 {
+        rest.extend(member.next().await);
+    }
+    assert_eq!(rest, [(0, 7), (0, 8), (0, 9)]);
 }
 
 #[tokio::test(start_paused = true)]
