@@ -2091,6 +2091,145 @@ func (*DeleteRecordsResult_LogStartOffset) isDeleteRecordsResult_Result() {}
 
 func (*DeleteRecordsResult_Error) isDeleteRecordsResult_Result() {}
 
+// The key to erase.
+type EraseKeyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of a keyed topic.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Expected id of the topic. Not checked if empty.
+	TopicId string `protobuf:"bytes,2,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// The key. Required, because an absent key differs from an empty one.
+	Key []byte `protobuf:"bytes,3,opt,name=key,proto3,oneof" json:"key,omitempty"`
+	// Fails with OFFSET_MISMATCH if the key has a record at or after this offset, as a Write with per_key does. Without
+	// it, an attempt that arrives late also erases the records that the key has got meanwhile.
+	ExpectedOffset *int64 `protobuf:"varint,4,opt,name=expected_offset,json=expectedOffset,proto3,oneof" json:"expected_offset,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *EraseKeyRequest) Reset() {
+	*x = EraseKeyRequest{}
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EraseKeyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EraseKeyRequest) ProtoMessage() {}
+
+func (x *EraseKeyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EraseKeyRequest.ProtoReflect.Descriptor instead.
+func (*EraseKeyRequest) Descriptor() ([]byte, []int) {
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *EraseKeyRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *EraseKeyRequest) GetTopicId() string {
+	if x != nil {
+		return x.TopicId
+	}
+	return ""
+}
+
+func (x *EraseKeyRequest) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *EraseKeyRequest) GetExpectedOffset() int64 {
+	if x != nil && x.ExpectedOffset != nil {
+		return *x.ExpectedOffset
+	}
+	return 0
+}
+
+// The erasure is committed, so a replica that is down follows it when it returns.
+type EraseKeyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Partition of the key.
+	Partition uint32 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Offset of the tombstone. Absent if the partition has never had the key. A replica has finished when
+	// DescribeCompaction shows a higher keys_erased_below_offset for it.
+	Offset *int64 `protobuf:"varint,2,opt,name=offset,proto3,oneof" json:"offset,omitempty"`
+	// Whether the key had a record since its last erasure. False also if an earlier attempt of this call has erased it.
+	HadRecords    bool `protobuf:"varint,3,opt,name=had_records,json=hadRecords,proto3" json:"had_records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EraseKeyResponse) Reset() {
+	*x = EraseKeyResponse{}
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EraseKeyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EraseKeyResponse) ProtoMessage() {}
+
+func (x *EraseKeyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EraseKeyResponse.ProtoReflect.Descriptor instead.
+func (*EraseKeyResponse) Descriptor() ([]byte, []int) {
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *EraseKeyResponse) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *EraseKeyResponse) GetOffset() int64 {
+	if x != nil && x.Offset != nil {
+		return *x.Offset
+	}
+	return 0
+}
+
+func (x *EraseKeyResponse) GetHadRecords() bool {
+	if x != nil {
+		return x.HadRecords
+	}
+	return false
+}
+
 // The partition to compact.
 type CompactPartitionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2106,7 +2245,7 @@ type CompactPartitionRequest struct {
 
 func (x *CompactPartitionRequest) Reset() {
 	*x = CompactPartitionRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[24]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2257,7 @@ func (x *CompactPartitionRequest) String() string {
 func (*CompactPartitionRequest) ProtoMessage() {}
 
 func (x *CompactPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[24]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2270,7 @@ func (x *CompactPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactPartitionRequest.ProtoReflect.Descriptor instead.
 func (*CompactPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{24}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CompactPartitionRequest) GetTopic() string {
@@ -2167,7 +2306,7 @@ type CompactPartitionResponse struct {
 
 func (x *CompactPartitionResponse) Reset() {
 	*x = CompactPartitionResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[25]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2179,7 +2318,7 @@ func (x *CompactPartitionResponse) String() string {
 func (*CompactPartitionResponse) ProtoMessage() {}
 
 func (x *CompactPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[25]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2192,7 +2331,7 @@ func (x *CompactPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactPartitionResponse.ProtoReflect.Descriptor instead.
 func (*CompactPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{25}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CompactPartitionResponse) GetBelowOffset() int64 {
@@ -2217,7 +2356,7 @@ type DescribeCompactionRequest struct {
 
 func (x *DescribeCompactionRequest) Reset() {
 	*x = DescribeCompactionRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[26]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2229,7 +2368,7 @@ func (x *DescribeCompactionRequest) String() string {
 func (*DescribeCompactionRequest) ProtoMessage() {}
 
 func (x *DescribeCompactionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[26]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2242,7 +2381,7 @@ func (x *DescribeCompactionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeCompactionRequest.ProtoReflect.Descriptor instead.
 func (*DescribeCompactionRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{26}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DescribeCompactionRequest) GetTopic() string {
@@ -2281,7 +2420,7 @@ type DescribeCompactionResponse struct {
 
 func (x *DescribeCompactionResponse) Reset() {
 	*x = DescribeCompactionResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[27]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2432,7 @@ func (x *DescribeCompactionResponse) String() string {
 func (*DescribeCompactionResponse) ProtoMessage() {}
 
 func (x *DescribeCompactionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[27]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2445,7 @@ func (x *DescribeCompactionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeCompactionResponse.ProtoReflect.Descriptor instead.
 func (*DescribeCompactionResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{27}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DescribeCompactionResponse) GetDirtyBytes() uint64 {
@@ -2344,14 +2483,17 @@ type ReplicaCompaction struct {
 	// Progress of the running pass, or 0.
 	PassPercent uint32 `protobuf:"varint,5,opt,name=pass_percent,json=passPercent,proto3" json:"pass_percent,omitempty"`
 	// Why the last attempt failed, or empty. The node tries again.
-	Failure       string `protobuf:"bytes,6,opt,name=failure,proto3" json:"failure,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Failure string `protobuf:"bytes,6,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The keys that EraseKey has erased below this offset have no older record in any file of the node, nor among the
+	// tiered records.
+	KeysErasedBelowOffset int64 `protobuf:"varint,7,opt,name=keys_erased_below_offset,json=keysErasedBelowOffset,proto3" json:"keys_erased_below_offset,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *ReplicaCompaction) Reset() {
 	*x = ReplicaCompaction{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[28]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2363,7 +2505,7 @@ func (x *ReplicaCompaction) String() string {
 func (*ReplicaCompaction) ProtoMessage() {}
 
 func (x *ReplicaCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[28]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2376,7 +2518,7 @@ func (x *ReplicaCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaCompaction.ProtoReflect.Descriptor instead.
 func (*ReplicaCompaction) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{28}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReplicaCompaction) GetNodeId() uint64 {
@@ -2421,6 +2563,13 @@ func (x *ReplicaCompaction) GetFailure() string {
 	return ""
 }
 
+func (x *ReplicaCompaction) GetKeysErasedBelowOffset() int64 {
+	if x != nil {
+		return x.KeysErasedBelowOffset
+	}
+	return 0
+}
+
 // Requests a description of the cluster.
 type DescribeClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2432,7 +2581,7 @@ type DescribeClusterRequest struct {
 
 func (x *DescribeClusterRequest) Reset() {
 	*x = DescribeClusterRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[29]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2593,7 @@ func (x *DescribeClusterRequest) String() string {
 func (*DescribeClusterRequest) ProtoMessage() {}
 
 func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[29]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2606,7 @@ func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{29}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DescribeClusterRequest) GetMinMetadataVersion() uint64 {
@@ -2494,7 +2643,7 @@ type DescribeClusterResponse struct {
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[30]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2506,7 +2655,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[30]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2519,7 +2668,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{30}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -2594,7 +2743,7 @@ type ClusterRecovery struct {
 
 func (x *ClusterRecovery) Reset() {
 	*x = ClusterRecovery{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[31]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2755,7 @@ func (x *ClusterRecovery) String() string {
 func (*ClusterRecovery) ProtoMessage() {}
 
 func (x *ClusterRecovery) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[31]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2768,7 @@ func (x *ClusterRecovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRecovery.ProtoReflect.Descriptor instead.
 func (*ClusterRecovery) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{31}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ClusterRecovery) GetClusterIdBefore() string {
@@ -2656,7 +2805,7 @@ type NodeDescription struct {
 
 func (x *NodeDescription) Reset() {
 	*x = NodeDescription{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[32]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2668,7 +2817,7 @@ func (x *NodeDescription) String() string {
 func (*NodeDescription) ProtoMessage() {}
 
 func (x *NodeDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[32]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2681,7 +2830,7 @@ func (x *NodeDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDescription.ProtoReflect.Descriptor instead.
 func (*NodeDescription) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{32}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *NodeDescription) GetNodeId() uint64 {
@@ -2709,7 +2858,7 @@ type GetClusterStatusRequest struct {
 
 func (x *GetClusterStatusRequest) Reset() {
 	*x = GetClusterStatusRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[33]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +2870,7 @@ func (x *GetClusterStatusRequest) String() string {
 func (*GetClusterStatusRequest) ProtoMessage() {}
 
 func (x *GetClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[33]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +2883,7 @@ func (x *GetClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{33}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetClusterStatusRequest) GetMinMetadataVersion() uint64 {
@@ -2799,7 +2948,7 @@ type GetClusterStatusResponse struct {
 
 func (x *GetClusterStatusResponse) Reset() {
 	*x = GetClusterStatusResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[34]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2811,7 +2960,7 @@ func (x *GetClusterStatusResponse) String() string {
 func (*GetClusterStatusResponse) ProtoMessage() {}
 
 func (x *GetClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[34]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2824,7 +2973,7 @@ func (x *GetClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{34}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetClusterStatusResponse) GetClusterId() string {
@@ -2977,7 +3126,7 @@ type Balancing struct {
 
 func (x *Balancing) Reset() {
 	*x = Balancing{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[35]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2989,7 +3138,7 @@ func (x *Balancing) String() string {
 func (*Balancing) ProtoMessage() {}
 
 func (x *Balancing) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[35]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3002,7 +3151,7 @@ func (x *Balancing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Balancing.ProtoReflect.Descriptor instead.
 func (*Balancing) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{35}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Balancing) GetIsEnabled() bool {
@@ -3046,7 +3195,7 @@ type PartitionProblems struct {
 
 func (x *PartitionProblems) Reset() {
 	*x = PartitionProblems{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[36]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3058,7 +3207,7 @@ func (x *PartitionProblems) String() string {
 func (*PartitionProblems) ProtoMessage() {}
 
 func (x *PartitionProblems) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[36]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3071,7 +3220,7 @@ func (x *PartitionProblems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionProblems.ProtoReflect.Descriptor instead.
 func (*PartitionProblems) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{36}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PartitionProblems) GetCount() uint32 {
@@ -3113,7 +3262,7 @@ type PartitionProblem struct {
 
 func (x *PartitionProblem) Reset() {
 	*x = PartitionProblem{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[37]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3125,7 +3274,7 @@ func (x *PartitionProblem) String() string {
 func (*PartitionProblem) ProtoMessage() {}
 
 func (x *PartitionProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[37]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3138,7 +3287,7 @@ func (x *PartitionProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionProblem.ProtoReflect.Descriptor instead.
 func (*PartitionProblem) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{37}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PartitionProblem) GetTopic() string {
@@ -3247,7 +3396,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[38]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3259,7 +3408,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[38]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3272,7 +3421,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{38}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *NodeStatus) GetNodeId() uint64 {
@@ -3456,7 +3605,7 @@ type NodeReport struct {
 
 func (x *NodeReport) Reset() {
 	*x = NodeReport{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[39]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3468,7 +3617,7 @@ func (x *NodeReport) String() string {
 func (*NodeReport) ProtoMessage() {}
 
 func (x *NodeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[39]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3481,7 +3630,7 @@ func (x *NodeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReport.ProtoReflect.Descriptor instead.
 func (*NodeReport) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{39}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NodeReport) GetServerVersion() string {
@@ -3609,7 +3758,7 @@ type SharedUser struct {
 
 func (x *SharedUser) Reset() {
 	*x = SharedUser{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[40]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3621,7 +3770,7 @@ func (x *SharedUser) String() string {
 func (*SharedUser) ProtoMessage() {}
 
 func (x *SharedUser) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[40]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3634,7 +3783,7 @@ func (x *SharedUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedUser.ProtoReflect.Descriptor instead.
 func (*SharedUser) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{40}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SharedUser) GetUser() string {
@@ -3667,7 +3816,7 @@ type NodeFault struct {
 
 func (x *NodeFault) Reset() {
 	*x = NodeFault{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[41]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3679,7 +3828,7 @@ func (x *NodeFault) String() string {
 func (*NodeFault) ProtoMessage() {}
 
 func (x *NodeFault) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[41]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3692,7 +3841,7 @@ func (x *NodeFault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeFault.ProtoReflect.Descriptor instead.
 func (*NodeFault) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{41}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NodeFault) GetKind() string {
@@ -3729,7 +3878,7 @@ type DescribeNodeRequest struct {
 
 func (x *DescribeNodeRequest) Reset() {
 	*x = DescribeNodeRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[42]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3890,7 @@ func (x *DescribeNodeRequest) String() string {
 func (*DescribeNodeRequest) ProtoMessage() {}
 
 func (x *DescribeNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[42]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3903,7 @@ func (x *DescribeNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeNodeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeNodeRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{42}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DescribeNodeRequest) GetNodeId() uint64 {
@@ -3788,7 +3937,7 @@ type DescribeNodeResponse struct {
 
 func (x *DescribeNodeResponse) Reset() {
 	*x = DescribeNodeResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[43]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3800,7 +3949,7 @@ func (x *DescribeNodeResponse) String() string {
 func (*DescribeNodeResponse) ProtoMessage() {}
 
 func (x *DescribeNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[43]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3813,7 +3962,7 @@ func (x *DescribeNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeNodeResponse.ProtoReflect.Descriptor instead.
 func (*DescribeNodeResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{43}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DescribeNodeResponse) GetNode() *NodeStatus {
@@ -3862,7 +4011,7 @@ type StopCheck struct {
 
 func (x *StopCheck) Reset() {
 	*x = StopCheck{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[44]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3874,7 +4023,7 @@ func (x *StopCheck) String() string {
 func (*StopCheck) ProtoMessage() {}
 
 func (x *StopCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[44]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3887,7 +4036,7 @@ func (x *StopCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopCheck.ProtoReflect.Descriptor instead.
 func (*StopCheck) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{44}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *StopCheck) GetMayStop() bool {
@@ -3949,7 +4098,7 @@ type NodeProgress struct {
 
 func (x *NodeProgress) Reset() {
 	*x = NodeProgress{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[45]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3961,7 +4110,7 @@ func (x *NodeProgress) String() string {
 func (*NodeProgress) ProtoMessage() {}
 
 func (x *NodeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[45]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3974,7 +4123,7 @@ func (x *NodeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeProgress.ProtoReflect.Descriptor instead.
 func (*NodeProgress) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{45}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeProgress) GetIsDone() bool {
@@ -4057,7 +4206,7 @@ type StuckPartition struct {
 
 func (x *StuckPartition) Reset() {
 	*x = StuckPartition{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[46]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4069,7 +4218,7 @@ func (x *StuckPartition) String() string {
 func (*StuckPartition) ProtoMessage() {}
 
 func (x *StuckPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[46]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4082,7 +4231,7 @@ func (x *StuckPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckPartition.ProtoReflect.Descriptor instead.
 func (*StuckPartition) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{46}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StuckPartition) GetTopic() string {
@@ -4126,7 +4275,7 @@ type SetNodeModeRequest struct {
 
 func (x *SetNodeModeRequest) Reset() {
 	*x = SetNodeModeRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[47]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4138,7 +4287,7 @@ func (x *SetNodeModeRequest) String() string {
 func (*SetNodeModeRequest) ProtoMessage() {}
 
 func (x *SetNodeModeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[47]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4151,7 +4300,7 @@ func (x *SetNodeModeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeModeRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeModeRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{47}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SetNodeModeRequest) GetNodeId() uint64 {
@@ -4179,7 +4328,7 @@ type SetNodeModeResponse struct {
 
 func (x *SetNodeModeResponse) Reset() {
 	*x = SetNodeModeResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[48]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4191,7 +4340,7 @@ func (x *SetNodeModeResponse) String() string {
 func (*SetNodeModeResponse) ProtoMessage() {}
 
 func (x *SetNodeModeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[48]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4204,7 +4353,7 @@ func (x *SetNodeModeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeModeResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeModeResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{48}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SetNodeModeResponse) GetMetadataVersion() uint64 {
@@ -4231,7 +4380,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[49]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4243,7 +4392,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[49]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4256,7 +4405,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{49}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RemoveNodeRequest) GetNodeId() uint64 {
@@ -4291,7 +4440,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[50]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4303,7 +4452,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[50]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4316,7 +4465,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{50}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RemoveNodeResponse) GetMetadataVersion() uint64 {
@@ -4344,7 +4493,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[51]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4356,7 +4505,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[51]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4369,7 +4518,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{51}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *TransferLeaderRequest) GetTopic() string {
@@ -4411,7 +4560,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[52]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4423,7 +4572,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[52]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4436,7 +4585,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{52}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TransferLeaderResponse) GetMetadataVersion() uint64 {
@@ -4464,7 +4613,7 @@ type RecoverPartitionRequest struct {
 
 func (x *RecoverPartitionRequest) Reset() {
 	*x = RecoverPartitionRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[53]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4476,7 +4625,7 @@ func (x *RecoverPartitionRequest) String() string {
 func (*RecoverPartitionRequest) ProtoMessage() {}
 
 func (x *RecoverPartitionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[53]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4489,7 +4638,7 @@ func (x *RecoverPartitionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverPartitionRequest.ProtoReflect.Descriptor instead.
 func (*RecoverPartitionRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{53}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RecoverPartitionRequest) GetTopic() string {
@@ -4541,7 +4690,7 @@ type RecoverPartitionResponse struct {
 
 func (x *RecoverPartitionResponse) Reset() {
 	*x = RecoverPartitionResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[54]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4553,7 +4702,7 @@ func (x *RecoverPartitionResponse) String() string {
 func (*RecoverPartitionResponse) ProtoMessage() {}
 
 func (x *RecoverPartitionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[54]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4566,7 +4715,7 @@ func (x *RecoverPartitionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverPartitionResponse.ProtoReflect.Descriptor instead.
 func (*RecoverPartitionResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{54}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RecoverPartitionResponse) GetNodeId() uint64 {
@@ -4631,7 +4780,7 @@ type PlanReassignmentRequest struct {
 
 func (x *PlanReassignmentRequest) Reset() {
 	*x = PlanReassignmentRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[55]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4643,7 +4792,7 @@ func (x *PlanReassignmentRequest) String() string {
 func (*PlanReassignmentRequest) ProtoMessage() {}
 
 func (x *PlanReassignmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[55]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4656,7 +4805,7 @@ func (x *PlanReassignmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReassignmentRequest.ProtoReflect.Descriptor instead.
 func (*PlanReassignmentRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{55}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PlanReassignmentRequest) GetGoal() isPlanReassignmentRequest_Goal {
@@ -4751,7 +4900,7 @@ type BalanceGoal struct {
 
 func (x *BalanceGoal) Reset() {
 	*x = BalanceGoal{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[56]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4763,7 +4912,7 @@ func (x *BalanceGoal) String() string {
 func (*BalanceGoal) ProtoMessage() {}
 
 func (x *BalanceGoal) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[56]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4776,7 +4925,7 @@ func (x *BalanceGoal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BalanceGoal.ProtoReflect.Descriptor instead.
 func (*BalanceGoal) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{56}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{58}
 }
 
 // Moves all replicas off a node.
@@ -4790,7 +4939,7 @@ type DrainGoal struct {
 
 func (x *DrainGoal) Reset() {
 	*x = DrainGoal{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[57]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4802,7 +4951,7 @@ func (x *DrainGoal) String() string {
 func (*DrainGoal) ProtoMessage() {}
 
 func (x *DrainGoal) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[57]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4815,7 +4964,7 @@ func (x *DrainGoal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainGoal.ProtoReflect.Descriptor instead.
 func (*DrainGoal) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{57}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DrainGoal) GetNodeId() uint64 {
@@ -4841,7 +4990,7 @@ type ReplicationGoal struct {
 
 func (x *ReplicationGoal) Reset() {
 	*x = ReplicationGoal{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[58]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4853,7 +5002,7 @@ func (x *ReplicationGoal) String() string {
 func (*ReplicationGoal) ProtoMessage() {}
 
 func (x *ReplicationGoal) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[58]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4866,7 +5015,7 @@ func (x *ReplicationGoal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationGoal.ProtoReflect.Descriptor instead.
 func (*ReplicationGoal) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{58}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReplicationGoal) GetTopic() string {
@@ -4902,7 +5051,7 @@ type AssignmentGoal struct {
 
 func (x *AssignmentGoal) Reset() {
 	*x = AssignmentGoal{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[59]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4914,7 +5063,7 @@ func (x *AssignmentGoal) String() string {
 func (*AssignmentGoal) ProtoMessage() {}
 
 func (x *AssignmentGoal) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[59]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4927,7 +5076,7 @@ func (x *AssignmentGoal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentGoal.ProtoReflect.Descriptor instead.
 func (*AssignmentGoal) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{59}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *AssignmentGoal) GetPartitions() []*PartitionAssignment {
@@ -4954,7 +5103,7 @@ type PartitionAssignment struct {
 
 func (x *PartitionAssignment) Reset() {
 	*x = PartitionAssignment{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[60]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4966,7 +5115,7 @@ func (x *PartitionAssignment) String() string {
 func (*PartitionAssignment) ProtoMessage() {}
 
 func (x *PartitionAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[60]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4979,7 +5128,7 @@ func (x *PartitionAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionAssignment.ProtoReflect.Descriptor instead.
 func (*PartitionAssignment) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{60}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PartitionAssignment) GetTopic() string {
@@ -5034,7 +5183,7 @@ type PlanReassignmentResponse struct {
 
 func (x *PlanReassignmentResponse) Reset() {
 	*x = PlanReassignmentResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[61]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5046,7 +5195,7 @@ func (x *PlanReassignmentResponse) String() string {
 func (*PlanReassignmentResponse) ProtoMessage() {}
 
 func (x *PlanReassignmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[61]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5059,7 +5208,7 @@ func (x *PlanReassignmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReassignmentResponse.ProtoReflect.Descriptor instead.
 func (*PlanReassignmentResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{61}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PlanReassignmentResponse) GetPlan() *ReassignmentPlan {
@@ -5124,7 +5273,7 @@ type ReassignmentPlan struct {
 
 func (x *ReassignmentPlan) Reset() {
 	*x = ReassignmentPlan{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[62]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5136,7 +5285,7 @@ func (x *ReassignmentPlan) String() string {
 func (*ReassignmentPlan) ProtoMessage() {}
 
 func (x *ReassignmentPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[62]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5149,7 +5298,7 @@ func (x *ReassignmentPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReassignmentPlan.ProtoReflect.Descriptor instead.
 func (*ReassignmentPlan) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{62}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ReassignmentPlan) GetMoves() []*PartitionMove {
@@ -5188,7 +5337,7 @@ type PartitionMove struct {
 
 func (x *PartitionMove) Reset() {
 	*x = PartitionMove{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[63]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5200,7 +5349,7 @@ func (x *PartitionMove) String() string {
 func (*PartitionMove) ProtoMessage() {}
 
 func (x *PartitionMove) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[63]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5213,7 +5362,7 @@ func (x *PartitionMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionMove.ProtoReflect.Descriptor instead.
 func (*PartitionMove) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{63}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *PartitionMove) GetTopic() string {
@@ -5271,7 +5420,7 @@ type ApplyReassignmentRequest struct {
 
 func (x *ApplyReassignmentRequest) Reset() {
 	*x = ApplyReassignmentRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[64]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5283,7 +5432,7 @@ func (x *ApplyReassignmentRequest) String() string {
 func (*ApplyReassignmentRequest) ProtoMessage() {}
 
 func (x *ApplyReassignmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[64]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5296,7 +5445,7 @@ func (x *ApplyReassignmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyReassignmentRequest.ProtoReflect.Descriptor instead.
 func (*ApplyReassignmentRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{64}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ApplyReassignmentRequest) GetPlan() *ReassignmentPlan {
@@ -5324,7 +5473,7 @@ type ApplyReassignmentResponse struct {
 
 func (x *ApplyReassignmentResponse) Reset() {
 	*x = ApplyReassignmentResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[65]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5336,7 +5485,7 @@ func (x *ApplyReassignmentResponse) String() string {
 func (*ApplyReassignmentResponse) ProtoMessage() {}
 
 func (x *ApplyReassignmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[65]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5349,7 +5498,7 @@ func (x *ApplyReassignmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyReassignmentResponse.ProtoReflect.Descriptor instead.
 func (*ApplyReassignmentResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{65}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ApplyReassignmentResponse) GetMetadataVersion() uint64 {
@@ -5370,7 +5519,7 @@ type ListReassignmentsRequest struct {
 
 func (x *ListReassignmentsRequest) Reset() {
 	*x = ListReassignmentsRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[66]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5382,7 +5531,7 @@ func (x *ListReassignmentsRequest) String() string {
 func (*ListReassignmentsRequest) ProtoMessage() {}
 
 func (x *ListReassignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[66]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5395,7 +5544,7 @@ func (x *ListReassignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReassignmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListReassignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{66}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListReassignmentsRequest) GetMinMetadataVersion() uint64 {
@@ -5418,7 +5567,7 @@ type ListReassignmentsResponse struct {
 
 func (x *ListReassignmentsResponse) Reset() {
 	*x = ListReassignmentsResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[67]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5430,7 +5579,7 @@ func (x *ListReassignmentsResponse) String() string {
 func (*ListReassignmentsResponse) ProtoMessage() {}
 
 func (x *ListReassignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[67]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5443,7 +5592,7 @@ func (x *ListReassignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReassignmentsResponse.ProtoReflect.Descriptor instead.
 func (*ListReassignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{67}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListReassignmentsResponse) GetReassignments() []*Reassignment {
@@ -5492,7 +5641,7 @@ type Reassignment struct {
 
 func (x *Reassignment) Reset() {
 	*x = Reassignment{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[68]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5504,7 +5653,7 @@ func (x *Reassignment) String() string {
 func (*Reassignment) ProtoMessage() {}
 
 func (x *Reassignment) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[68]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5517,7 +5666,7 @@ func (x *Reassignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reassignment.ProtoReflect.Descriptor instead.
 func (*Reassignment) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{68}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Reassignment) GetTopic() string {
@@ -5610,7 +5759,7 @@ type CancelReassignmentsRequest struct {
 
 func (x *CancelReassignmentsRequest) Reset() {
 	*x = CancelReassignmentsRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[69]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5622,7 +5771,7 @@ func (x *CancelReassignmentsRequest) String() string {
 func (*CancelReassignmentsRequest) ProtoMessage() {}
 
 func (x *CancelReassignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[69]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5635,7 +5784,7 @@ func (x *CancelReassignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelReassignmentsRequest.ProtoReflect.Descriptor instead.
 func (*CancelReassignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{69}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CancelReassignmentsRequest) GetPartitions() []*PartitionSelection {
@@ -5667,7 +5816,7 @@ type PartitionSelection struct {
 
 func (x *PartitionSelection) Reset() {
 	*x = PartitionSelection{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[70]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5679,7 +5828,7 @@ func (x *PartitionSelection) String() string {
 func (*PartitionSelection) ProtoMessage() {}
 
 func (x *PartitionSelection) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[70]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5692,7 +5841,7 @@ func (x *PartitionSelection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionSelection.ProtoReflect.Descriptor instead.
 func (*PartitionSelection) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{70}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PartitionSelection) GetTopic() string {
@@ -5729,7 +5878,7 @@ type CancelReassignmentsResponse struct {
 
 func (x *CancelReassignmentsResponse) Reset() {
 	*x = CancelReassignmentsResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[71]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5741,7 +5890,7 @@ func (x *CancelReassignmentsResponse) String() string {
 func (*CancelReassignmentsResponse) ProtoMessage() {}
 
 func (x *CancelReassignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[71]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5754,7 +5903,7 @@ func (x *CancelReassignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelReassignmentsResponse.ProtoReflect.Descriptor instead.
 func (*CancelReassignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{71}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CancelReassignmentsResponse) GetMetadataVersion() uint64 {
@@ -5782,7 +5931,7 @@ type ListDeletedTopicsRequest struct {
 
 func (x *ListDeletedTopicsRequest) Reset() {
 	*x = ListDeletedTopicsRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[72]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5794,7 +5943,7 @@ func (x *ListDeletedTopicsRequest) String() string {
 func (*ListDeletedTopicsRequest) ProtoMessage() {}
 
 func (x *ListDeletedTopicsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[72]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5807,7 +5956,7 @@ func (x *ListDeletedTopicsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeletedTopicsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeletedTopicsRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{72}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ListDeletedTopicsRequest) GetMinMetadataVersion() uint64 {
@@ -5828,7 +5977,7 @@ type ListDeletedTopicsResponse struct {
 
 func (x *ListDeletedTopicsResponse) Reset() {
 	*x = ListDeletedTopicsResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[73]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5840,7 +5989,7 @@ func (x *ListDeletedTopicsResponse) String() string {
 func (*ListDeletedTopicsResponse) ProtoMessage() {}
 
 func (x *ListDeletedTopicsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[73]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5853,7 +6002,7 @@ func (x *ListDeletedTopicsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeletedTopicsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeletedTopicsResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{73}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ListDeletedTopicsResponse) GetTopics() []*DeletedTopic {
@@ -5882,7 +6031,7 @@ type DeletedTopic struct {
 
 func (x *DeletedTopic) Reset() {
 	*x = DeletedTopic{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[74]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5894,7 +6043,7 @@ func (x *DeletedTopic) String() string {
 func (*DeletedTopic) ProtoMessage() {}
 
 func (x *DeletedTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[74]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5907,7 +6056,7 @@ func (x *DeletedTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedTopic.ProtoReflect.Descriptor instead.
 func (*DeletedTopic) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{74}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DeletedTopic) GetName() string {
@@ -5960,7 +6109,7 @@ type UndeleteTopicRequest struct {
 
 func (x *UndeleteTopicRequest) Reset() {
 	*x = UndeleteTopicRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[75]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5972,7 +6121,7 @@ func (x *UndeleteTopicRequest) String() string {
 func (*UndeleteTopicRequest) ProtoMessage() {}
 
 func (x *UndeleteTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[75]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5985,7 +6134,7 @@ func (x *UndeleteTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteTopicRequest.ProtoReflect.Descriptor instead.
 func (*UndeleteTopicRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{75}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *UndeleteTopicRequest) GetTopic() string {
@@ -6022,7 +6171,7 @@ type UndeleteTopicResponse struct {
 
 func (x *UndeleteTopicResponse) Reset() {
 	*x = UndeleteTopicResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[76]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6034,7 +6183,7 @@ func (x *UndeleteTopicResponse) String() string {
 func (*UndeleteTopicResponse) ProtoMessage() {}
 
 func (x *UndeleteTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[76]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6047,7 +6196,7 @@ func (x *UndeleteTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteTopicResponse.ProtoReflect.Descriptor instead.
 func (*UndeleteTopicResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{76}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *UndeleteTopicResponse) GetMetadataVersion() uint64 {
@@ -6075,7 +6224,7 @@ type UnpinPartitionsRequest struct {
 
 func (x *UnpinPartitionsRequest) Reset() {
 	*x = UnpinPartitionsRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[77]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6087,7 +6236,7 @@ func (x *UnpinPartitionsRequest) String() string {
 func (*UnpinPartitionsRequest) ProtoMessage() {}
 
 func (x *UnpinPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[77]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6100,7 +6249,7 @@ func (x *UnpinPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnpinPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*UnpinPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{77}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *UnpinPartitionsRequest) GetTopic() string {
@@ -6123,7 +6272,7 @@ type UnpinPartitionsResponse struct {
 
 func (x *UnpinPartitionsResponse) Reset() {
 	*x = UnpinPartitionsResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[78]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6135,7 +6284,7 @@ func (x *UnpinPartitionsResponse) String() string {
 func (*UnpinPartitionsResponse) ProtoMessage() {}
 
 func (x *UnpinPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[78]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6148,7 +6297,7 @@ func (x *UnpinPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnpinPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*UnpinPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{78}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *UnpinPartitionsResponse) GetMetadataVersion() uint64 {
@@ -6174,7 +6323,7 @@ type PrepareStopRequest struct {
 
 func (x *PrepareStopRequest) Reset() {
 	*x = PrepareStopRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[79]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6186,7 +6335,7 @@ func (x *PrepareStopRequest) String() string {
 func (*PrepareStopRequest) ProtoMessage() {}
 
 func (x *PrepareStopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[79]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6199,7 +6348,7 @@ func (x *PrepareStopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareStopRequest.ProtoReflect.Descriptor instead.
 func (*PrepareStopRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{79}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{81}
 }
 
 // What the stop still waits for.
@@ -6219,7 +6368,7 @@ type PrepareStopResponse struct {
 
 func (x *PrepareStopResponse) Reset() {
 	*x = PrepareStopResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[80]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6231,7 +6380,7 @@ func (x *PrepareStopResponse) String() string {
 func (*PrepareStopResponse) ProtoMessage() {}
 
 func (x *PrepareStopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[80]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6244,7 +6393,7 @@ func (x *PrepareStopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareStopResponse.ProtoReflect.Descriptor instead.
 func (*PrepareStopResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{80}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *PrepareStopResponse) GetNodeId() uint64 {
@@ -6286,7 +6435,7 @@ type AdvertiseRequest struct {
 
 func (x *AdvertiseRequest) Reset() {
 	*x = AdvertiseRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[81]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6298,7 +6447,7 @@ func (x *AdvertiseRequest) String() string {
 func (*AdvertiseRequest) ProtoMessage() {}
 
 func (x *AdvertiseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[81]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6311,7 +6460,7 @@ func (x *AdvertiseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvertiseRequest.ProtoReflect.Descriptor instead.
 func (*AdvertiseRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{81}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *AdvertiseRequest) GetKafkaExternalAddress() string {
@@ -6332,7 +6481,7 @@ type AdvertiseResponse struct {
 
 func (x *AdvertiseResponse) Reset() {
 	*x = AdvertiseResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[82]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6344,7 +6493,7 @@ func (x *AdvertiseResponse) String() string {
 func (*AdvertiseResponse) ProtoMessage() {}
 
 func (x *AdvertiseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[82]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6357,7 +6506,7 @@ func (x *AdvertiseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvertiseResponse.ProtoReflect.Descriptor instead.
 func (*AdvertiseResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{82}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *AdvertiseResponse) GetMetadataVersion() uint64 {
@@ -6380,7 +6529,7 @@ type ReplaceNodeRequest struct {
 
 func (x *ReplaceNodeRequest) Reset() {
 	*x = ReplaceNodeRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[83]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6392,7 +6541,7 @@ func (x *ReplaceNodeRequest) String() string {
 func (*ReplaceNodeRequest) ProtoMessage() {}
 
 func (x *ReplaceNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[83]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6405,7 +6554,7 @@ func (x *ReplaceNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceNodeRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceNodeRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{83}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ReplaceNodeRequest) GetNodeId() uint64 {
@@ -6433,7 +6582,7 @@ type ReplaceNodeResponse struct {
 
 func (x *ReplaceNodeResponse) Reset() {
 	*x = ReplaceNodeResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[84]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6445,7 +6594,7 @@ func (x *ReplaceNodeResponse) String() string {
 func (*ReplaceNodeResponse) ProtoMessage() {}
 
 func (x *ReplaceNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[84]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6458,7 +6607,7 @@ func (x *ReplaceNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceNodeResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceNodeResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{84}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ReplaceNodeResponse) GetMetadataVersion() uint64 {
@@ -6479,7 +6628,7 @@ type DescribeClusterSettingsRequest struct {
 
 func (x *DescribeClusterSettingsRequest) Reset() {
 	*x = DescribeClusterSettingsRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[85]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6491,7 +6640,7 @@ func (x *DescribeClusterSettingsRequest) String() string {
 func (*DescribeClusterSettingsRequest) ProtoMessage() {}
 
 func (x *DescribeClusterSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[85]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6504,7 +6653,7 @@ func (x *DescribeClusterSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterSettingsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{85}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *DescribeClusterSettingsRequest) GetMinMetadataVersion() uint64 {
@@ -6525,7 +6674,7 @@ type DescribeClusterSettingsResponse struct {
 
 func (x *DescribeClusterSettingsResponse) Reset() {
 	*x = DescribeClusterSettingsResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[86]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6537,7 +6686,7 @@ func (x *DescribeClusterSettingsResponse) String() string {
 func (*DescribeClusterSettingsResponse) ProtoMessage() {}
 
 func (x *DescribeClusterSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[86]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6550,7 +6699,7 @@ func (x *DescribeClusterSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterSettingsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{86}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DescribeClusterSettingsResponse) GetSettings() []*ConfigEntry {
@@ -6573,7 +6722,7 @@ type AlterClusterSettingsRequest struct {
 
 func (x *AlterClusterSettingsRequest) Reset() {
 	*x = AlterClusterSettingsRequest{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[87]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6585,7 +6734,7 @@ func (x *AlterClusterSettingsRequest) String() string {
 func (*AlterClusterSettingsRequest) ProtoMessage() {}
 
 func (x *AlterClusterSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[87]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6598,7 +6747,7 @@ func (x *AlterClusterSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterClusterSettingsRequest.ProtoReflect.Descriptor instead.
 func (*AlterClusterSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{87}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *AlterClusterSettingsRequest) GetSet() map[string]string {
@@ -6626,7 +6775,7 @@ type AlterClusterSettingsResponse struct {
 
 func (x *AlterClusterSettingsResponse) Reset() {
 	*x = AlterClusterSettingsResponse{}
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[88]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6638,7 +6787,7 @@ func (x *AlterClusterSettingsResponse) String() string {
 func (*AlterClusterSettingsResponse) ProtoMessage() {}
 
 func (x *AlterClusterSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_admin_service_proto_msgTypes[88]
+	mi := &file_highwater_v1_admin_service_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6651,7 +6800,7 @@ func (x *AlterClusterSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterClusterSettingsResponse.ProtoReflect.Descriptor instead.
 func (*AlterClusterSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{88}
+	return file_highwater_v1_admin_service_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *AlterClusterSettingsResponse) GetMetadataVersion() uint64 {
@@ -6812,7 +6961,20 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12*\n" +
 	"\x10log_start_offset\x18\x02 \x01(\x03H\x00R\x0elogStartOffset\x121\n" +
 	"\x05error\x18\x03 \x01(\v2\x19.highwater.v1.ErrorDetailH\x00R\x05errorB\b\n" +
-	"\x06result\"h\n" +
+	"\x06result\"\xa3\x01\n" +
+	"\x0fEraseKeyRequest\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
+	"\btopic_id\x18\x02 \x01(\tR\atopicId\x12\x15\n" +
+	"\x03key\x18\x03 \x01(\fH\x00R\x03key\x88\x01\x01\x12,\n" +
+	"\x0fexpected_offset\x18\x04 \x01(\x03H\x01R\x0eexpectedOffset\x88\x01\x01B\x06\n" +
+	"\x04_keyB\x12\n" +
+	"\x10_expected_offset\"y\n" +
+	"\x10EraseKeyResponse\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x1b\n" +
+	"\x06offset\x18\x02 \x01(\x03H\x00R\x06offset\x88\x01\x01\x12\x1f\n" +
+	"\vhad_records\x18\x03 \x01(\bR\n" +
+	"hadRecordsB\t\n" +
+	"\a_offset\"h\n" +
 	"\x17CompactPartitionRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\tR\atopicId\x12\x1c\n" +
@@ -6828,14 +6990,15 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"dirtyBytes\x120\n" +
 	"\x11reclaimable_bytes\x18\x02 \x01(\x04H\x00R\x10reclaimableBytes\x88\x01\x01\x12;\n" +
 	"\breplicas\x18\x03 \x03(\v2\x1f.highwater.v1.ReplicaCompactionR\breplicasB\x14\n" +
-	"\x12_reclaimable_bytes\"\xea\x01\n" +
+	"\x12_reclaimable_bytes\"\xa3\x02\n" +
 	"\x11ReplicaCompaction\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12!\n" +
 	"\fis_reachable\x18\x02 \x01(\bR\visReachable\x12,\n" +
 	"\x12clean_below_offset\x18\x03 \x01(\x03R\x10cleanBelowOffset\x12.\n" +
 	"\x13erased_below_offset\x18\x04 \x01(\x03R\x11erasedBelowOffset\x12!\n" +
 	"\fpass_percent\x18\x05 \x01(\rR\vpassPercent\x12\x18\n" +
-	"\afailure\x18\x06 \x01(\tR\afailure\"J\n" +
+	"\afailure\x18\x06 \x01(\tR\afailure\x127\n" +
+	"\x18keys_erased_below_offset\x18\a \x01(\x03R\x15keysErasedBelowOffset\"J\n" +
 	"\x16DescribeClusterRequest\x120\n" +
 	"\x14min_metadata_version\x18\x01 \x01(\x04R\x12minMetadataVersion\"\xa7\x04\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
@@ -7197,7 +7360,7 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\tStopPhase\x12\x1a\n" +
 	"\x16STOP_PHASE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12STOP_PHASE_WAITING\x10\x01\x12\x16\n" +
-	"\x12STOP_PHASE_LEAVING\x10\x022\xe1\x14\n" +
+	"\x12STOP_PHASE_LEAVING\x10\x022\xac\x15\n" +
 	"\fAdminService\x12R\n" +
 	"\vCreateTopic\x12 .highwater.v1.CreateTopicRequest\x1a!.highwater.v1.CreateTopicResponse\x12O\n" +
 	"\n" +
@@ -7208,7 +7371,8 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\vDeleteTopic\x12 .highwater.v1.DeleteTopicRequest\x1a!.highwater.v1.DeleteTopicResponse\x12d\n" +
 	"\x11ListDeletedTopics\x12&.highwater.v1.ListDeletedTopicsRequest\x1a'.highwater.v1.ListDeletedTopicsResponse\x12X\n" +
 	"\rUndeleteTopic\x12\".highwater.v1.UndeleteTopicRequest\x1a#.highwater.v1.UndeleteTopicResponse\x12X\n" +
-	"\rDeleteRecords\x12\".highwater.v1.DeleteRecordsRequest\x1a#.highwater.v1.DeleteRecordsResponse\x12a\n" +
+	"\rDeleteRecords\x12\".highwater.v1.DeleteRecordsRequest\x1a#.highwater.v1.DeleteRecordsResponse\x12I\n" +
+	"\bEraseKey\x12\x1d.highwater.v1.EraseKeyRequest\x1a\x1e.highwater.v1.EraseKeyResponse\x12a\n" +
 	"\x10CompactPartition\x12%.highwater.v1.CompactPartitionRequest\x1a&.highwater.v1.CompactPartitionResponse\x12g\n" +
 	"\x12DescribeCompaction\x12'.highwater.v1.DescribeCompactionRequest\x1a(.highwater.v1.DescribeCompactionResponse\x12^\n" +
 	"\x0fDescribeCluster\x12$.highwater.v1.DescribeClusterRequest\x1a%.highwater.v1.DescribeClusterResponse\x12a\n" +
@@ -7244,7 +7408,7 @@ func file_highwater_v1_admin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_highwater_v1_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_highwater_v1_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 94)
+var file_highwater_v1_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
 var file_highwater_v1_admin_service_proto_goTypes = []any{
 	(ReplicaRole)(0),                        // 0: highwater.v1.ReplicaRole
 	(ConfigSource)(0),                       // 1: highwater.v1.ConfigSource
@@ -7275,198 +7439,202 @@ var file_highwater_v1_admin_service_proto_goTypes = []any{
 	(*DeleteRecordsPartition)(nil),          // 26: highwater.v1.DeleteRecordsPartition
 	(*DeleteRecordsResponse)(nil),           // 27: highwater.v1.DeleteRecordsResponse
 	(*DeleteRecordsResult)(nil),             // 28: highwater.v1.DeleteRecordsResult
-	(*CompactPartitionRequest)(nil),         // 29: highwater.v1.CompactPartitionRequest
-	(*CompactPartitionResponse)(nil),        // 30: highwater.v1.CompactPartitionResponse
-	(*DescribeCompactionRequest)(nil),       // 31: highwater.v1.DescribeCompactionRequest
-	(*DescribeCompactionResponse)(nil),      // 32: highwater.v1.DescribeCompactionResponse
-	(*ReplicaCompaction)(nil),               // 33: highwater.v1.ReplicaCompaction
-	(*DescribeClusterRequest)(nil),          // 34: highwater.v1.DescribeClusterRequest
-	(*DescribeClusterResponse)(nil),         // 35: highwater.v1.DescribeClusterResponse
-	(*ClusterRecovery)(nil),                 // 36: highwater.v1.ClusterRecovery
-	(*NodeDescription)(nil),                 // 37: highwater.v1.NodeDescription
-	(*GetClusterStatusRequest)(nil),         // 38: highwater.v1.GetClusterStatusRequest
-	(*GetClusterStatusResponse)(nil),        // 39: highwater.v1.GetClusterStatusResponse
-	(*Balancing)(nil),                       // 40: highwater.v1.Balancing
-	(*PartitionProblems)(nil),               // 41: highwater.v1.PartitionProblems
-	(*PartitionProblem)(nil),                // 42: highwater.v1.PartitionProblem
-	(*NodeStatus)(nil),                      // 43: highwater.v1.NodeStatus
-	(*NodeReport)(nil),                      // 44: highwater.v1.NodeReport
-	(*SharedUser)(nil),                      // 45: highwater.v1.SharedUser
-	(*NodeFault)(nil),                       // 46: highwater.v1.NodeFault
-	(*DescribeNodeRequest)(nil),             // 47: highwater.v1.DescribeNodeRequest
-	(*DescribeNodeResponse)(nil),            // 48: highwater.v1.DescribeNodeResponse
-	(*StopCheck)(nil),                       // 49: highwater.v1.StopCheck
-	(*NodeProgress)(nil),                    // 50: highwater.v1.NodeProgress
-	(*StuckPartition)(nil),                  // 51: highwater.v1.StuckPartition
-	(*SetNodeModeRequest)(nil),              // 52: highwater.v1.SetNodeModeRequest
-	(*SetNodeModeResponse)(nil),             // 53: highwater.v1.SetNodeModeResponse
-	(*RemoveNodeRequest)(nil),               // 54: highwater.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),              // 55: highwater.v1.RemoveNodeResponse
-	(*TransferLeaderRequest)(nil),           // 56: highwater.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),          // 57: highwater.v1.TransferLeaderResponse
-	(*RecoverPartitionRequest)(nil),         // 58: highwater.v1.RecoverPartitionRequest
-	(*RecoverPartitionResponse)(nil),        // 59: highwater.v1.RecoverPartitionResponse
-	(*PlanReassignmentRequest)(nil),         // 60: highwater.v1.PlanReassignmentRequest
-	(*BalanceGoal)(nil),                     // 61: highwater.v1.BalanceGoal
-	(*DrainGoal)(nil),                       // 62: highwater.v1.DrainGoal
-	(*ReplicationGoal)(nil),                 // 63: highwater.v1.ReplicationGoal
-	(*AssignmentGoal)(nil),                  // 64: highwater.v1.AssignmentGoal
-	(*PartitionAssignment)(nil),             // 65: highwater.v1.PartitionAssignment
-	(*PlanReassignmentResponse)(nil),        // 66: highwater.v1.PlanReassignmentResponse
-	(*ReassignmentPlan)(nil),                // 67: highwater.v1.ReassignmentPlan
-	(*PartitionMove)(nil),                   // 68: highwater.v1.PartitionMove
-	(*ApplyReassignmentRequest)(nil),        // 69: highwater.v1.ApplyReassignmentRequest
-	(*ApplyReassignmentResponse)(nil),       // 70: highwater.v1.ApplyReassignmentResponse
-	(*ListReassignmentsRequest)(nil),        // 71: highwater.v1.ListReassignmentsRequest
-	(*ListReassignmentsResponse)(nil),       // 72: highwater.v1.ListReassignmentsResponse
-	(*Reassignment)(nil),                    // 73: highwater.v1.Reassignment
-	(*CancelReassignmentsRequest)(nil),      // 74: highwater.v1.CancelReassignmentsRequest
-	(*PartitionSelection)(nil),              // 75: highwater.v1.PartitionSelection
-	(*CancelReassignmentsResponse)(nil),     // 76: highwater.v1.CancelReassignmentsResponse
-	(*ListDeletedTopicsRequest)(nil),        // 77: highwater.v1.ListDeletedTopicsRequest
-	(*ListDeletedTopicsResponse)(nil),       // 78: highwater.v1.ListDeletedTopicsResponse
-	(*DeletedTopic)(nil),                    // 79: highwater.v1.DeletedTopic
-	(*UndeleteTopicRequest)(nil),            // 80: highwater.v1.UndeleteTopicRequest
-	(*UndeleteTopicResponse)(nil),           // 81: highwater.v1.UndeleteTopicResponse
-	(*UnpinPartitionsRequest)(nil),          // 82: highwater.v1.UnpinPartitionsRequest
-	(*UnpinPartitionsResponse)(nil),         // 83: highwater.v1.UnpinPartitionsResponse
-	(*PrepareStopRequest)(nil),              // 84: highwater.v1.PrepareStopRequest
-	(*PrepareStopResponse)(nil),             // 85: highwater.v1.PrepareStopResponse
-	(*AdvertiseRequest)(nil),                // 86: highwater.v1.AdvertiseRequest
-	(*AdvertiseResponse)(nil),               // 87: highwater.v1.AdvertiseResponse
-	(*ReplaceNodeRequest)(nil),              // 88: highwater.v1.ReplaceNodeRequest
-	(*ReplaceNodeResponse)(nil),             // 89: highwater.v1.ReplaceNodeResponse
-	(*DescribeClusterSettingsRequest)(nil),  // 90: highwater.v1.DescribeClusterSettingsRequest
-	(*DescribeClusterSettingsResponse)(nil), // 91: highwater.v1.DescribeClusterSettingsResponse
-	(*AlterClusterSettingsRequest)(nil),     // 92: highwater.v1.AlterClusterSettingsRequest
-	(*AlterClusterSettingsResponse)(nil),    // 93: highwater.v1.AlterClusterSettingsResponse
-	nil,                                     // 94: highwater.v1.CreateTopicRequest.ConfigsEntry
-	nil,                                     // 95: highwater.v1.AlterTopicConfigsRequest.SetEntry
-	nil,                                     // 96: highwater.v1.DescribeClusterResponse.ExternalAddressesEntry
-	nil,                                     // 97: highwater.v1.ReassignmentPlan.ReplicationFactorsEntry
-	nil,                                     // 98: highwater.v1.AlterClusterSettingsRequest.SetEntry
-	(*ErrorDetail)(nil),                     // 99: highwater.v1.ErrorDetail
-	(*BackupStatus)(nil),                    // 100: highwater.v1.BackupStatus
+	(*EraseKeyRequest)(nil),                 // 29: highwater.v1.EraseKeyRequest
+	(*EraseKeyResponse)(nil),                // 30: highwater.v1.EraseKeyResponse
+	(*CompactPartitionRequest)(nil),         // 31: highwater.v1.CompactPartitionRequest
+	(*CompactPartitionResponse)(nil),        // 32: highwater.v1.CompactPartitionResponse
+	(*DescribeCompactionRequest)(nil),       // 33: highwater.v1.DescribeCompactionRequest
+	(*DescribeCompactionResponse)(nil),      // 34: highwater.v1.DescribeCompactionResponse
+	(*ReplicaCompaction)(nil),               // 35: highwater.v1.ReplicaCompaction
+	(*DescribeClusterRequest)(nil),          // 36: highwater.v1.DescribeClusterRequest
+	(*DescribeClusterResponse)(nil),         // 37: highwater.v1.DescribeClusterResponse
+	(*ClusterRecovery)(nil),                 // 38: highwater.v1.ClusterRecovery
+	(*NodeDescription)(nil),                 // 39: highwater.v1.NodeDescription
+	(*GetClusterStatusRequest)(nil),         // 40: highwater.v1.GetClusterStatusRequest
+	(*GetClusterStatusResponse)(nil),        // 41: highwater.v1.GetClusterStatusResponse
+	(*Balancing)(nil),                       // 42: highwater.v1.Balancing
+	(*PartitionProblems)(nil),               // 43: highwater.v1.PartitionProblems
+	(*PartitionProblem)(nil),                // 44: highwater.v1.PartitionProblem
+	(*NodeStatus)(nil),                      // 45: highwater.v1.NodeStatus
+	(*NodeReport)(nil),                      // 46: highwater.v1.NodeReport
+	(*SharedUser)(nil),                      // 47: highwater.v1.SharedUser
+	(*NodeFault)(nil),                       // 48: highwater.v1.NodeFault
+	(*DescribeNodeRequest)(nil),             // 49: highwater.v1.DescribeNodeRequest
+	(*DescribeNodeResponse)(nil),            // 50: highwater.v1.DescribeNodeResponse
+	(*StopCheck)(nil),                       // 51: highwater.v1.StopCheck
+	(*NodeProgress)(nil),                    // 52: highwater.v1.NodeProgress
+	(*StuckPartition)(nil),                  // 53: highwater.v1.StuckPartition
+	(*SetNodeModeRequest)(nil),              // 54: highwater.v1.SetNodeModeRequest
+	(*SetNodeModeResponse)(nil),             // 55: highwater.v1.SetNodeModeResponse
+	(*RemoveNodeRequest)(nil),               // 56: highwater.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),              // 57: highwater.v1.RemoveNodeResponse
+	(*TransferLeaderRequest)(nil),           // 58: highwater.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),          // 59: highwater.v1.TransferLeaderResponse
+	(*RecoverPartitionRequest)(nil),         // 60: highwater.v1.RecoverPartitionRequest
+	(*RecoverPartitionResponse)(nil),        // 61: highwater.v1.RecoverPartitionResponse
+	(*PlanReassignmentRequest)(nil),         // 62: highwater.v1.PlanReassignmentRequest
+	(*BalanceGoal)(nil),                     // 63: highwater.v1.BalanceGoal
+	(*DrainGoal)(nil),                       // 64: highwater.v1.DrainGoal
+	(*ReplicationGoal)(nil),                 // 65: highwater.v1.ReplicationGoal
+	(*AssignmentGoal)(nil),                  // 66: highwater.v1.AssignmentGoal
+	(*PartitionAssignment)(nil),             // 67: highwater.v1.PartitionAssignment
+	(*PlanReassignmentResponse)(nil),        // 68: highwater.v1.PlanReassignmentResponse
+	(*ReassignmentPlan)(nil),                // 69: highwater.v1.ReassignmentPlan
+	(*PartitionMove)(nil),                   // 70: highwater.v1.PartitionMove
+	(*ApplyReassignmentRequest)(nil),        // 71: highwater.v1.ApplyReassignmentRequest
+	(*ApplyReassignmentResponse)(nil),       // 72: highwater.v1.ApplyReassignmentResponse
+	(*ListReassignmentsRequest)(nil),        // 73: highwater.v1.ListReassignmentsRequest
+	(*ListReassignmentsResponse)(nil),       // 74: highwater.v1.ListReassignmentsResponse
+	(*Reassignment)(nil),                    // 75: highwater.v1.Reassignment
+	(*CancelReassignmentsRequest)(nil),      // 76: highwater.v1.CancelReassignmentsRequest
+	(*PartitionSelection)(nil),              // 77: highwater.v1.PartitionSelection
+	(*CancelReassignmentsResponse)(nil),     // 78: highwater.v1.CancelReassignmentsResponse
+	(*ListDeletedTopicsRequest)(nil),        // 79: highwater.v1.ListDeletedTopicsRequest
+	(*ListDeletedTopicsResponse)(nil),       // 80: highwater.v1.ListDeletedTopicsResponse
+	(*DeletedTopic)(nil),                    // 81: highwater.v1.DeletedTopic
+	(*UndeleteTopicRequest)(nil),            // 82: highwater.v1.UndeleteTopicRequest
+	(*UndeleteTopicResponse)(nil),           // 83: highwater.v1.UndeleteTopicResponse
+	(*UnpinPartitionsRequest)(nil),          // 84: highwater.v1.UnpinPartitionsRequest
+	(*UnpinPartitionsResponse)(nil),         // 85: highwater.v1.UnpinPartitionsResponse
+	(*PrepareStopRequest)(nil),              // 86: highwater.v1.PrepareStopRequest
+	(*PrepareStopResponse)(nil),             // 87: highwater.v1.PrepareStopResponse
+	(*AdvertiseRequest)(nil),                // 88: highwater.v1.AdvertiseRequest
+	(*AdvertiseResponse)(nil),               // 89: highwater.v1.AdvertiseResponse
+	(*ReplaceNodeRequest)(nil),              // 90: highwater.v1.ReplaceNodeRequest
+	(*ReplaceNodeResponse)(nil),             // 91: highwater.v1.ReplaceNodeResponse
+	(*DescribeClusterSettingsRequest)(nil),  // 92: highwater.v1.DescribeClusterSettingsRequest
+	(*DescribeClusterSettingsResponse)(nil), // 93: highwater.v1.DescribeClusterSettingsResponse
+	(*AlterClusterSettingsRequest)(nil),     // 94: highwater.v1.AlterClusterSettingsRequest
+	(*AlterClusterSettingsResponse)(nil),    // 95: highwater.v1.AlterClusterSettingsResponse
+	nil,                                     // 96: highwater.v1.CreateTopicRequest.ConfigsEntry
+	nil,                                     // 97: highwater.v1.AlterTopicConfigsRequest.SetEntry
+	nil,                                     // 98: highwater.v1.DescribeClusterResponse.ExternalAddressesEntry
+	nil,                                     // 99: highwater.v1.ReassignmentPlan.ReplicationFactorsEntry
+	nil,                                     // 100: highwater.v1.AlterClusterSettingsRequest.SetEntry
+	(*ErrorDetail)(nil),                     // 101: highwater.v1.ErrorDetail
+	(*BackupStatus)(nil),                    // 102: highwater.v1.BackupStatus
 }
 var file_highwater_v1_admin_service_proto_depIdxs = []int32{
-	94,  // 0: highwater.v1.CreateTopicRequest.configs:type_name -> highwater.v1.CreateTopicRequest.ConfigsEntry
+	96,  // 0: highwater.v1.CreateTopicRequest.configs:type_name -> highwater.v1.CreateTopicRequest.ConfigsEntry
 	9,   // 1: highwater.v1.ListTopicsResponse.topics:type_name -> highwater.v1.TopicSummary
 	12,  // 2: highwater.v1.DescribeTopicsResponse.results:type_name -> highwater.v1.DescribeTopicsResult
 	13,  // 3: highwater.v1.DescribeTopicsResult.topic:type_name -> highwater.v1.TopicDescription
-	99,  // 4: highwater.v1.DescribeTopicsResult.error:type_name -> highwater.v1.ErrorDetail
+	101, // 4: highwater.v1.DescribeTopicsResult.error:type_name -> highwater.v1.ErrorDetail
 	14,  // 5: highwater.v1.TopicDescription.partitions:type_name -> highwater.v1.PartitionDescription
 	18,  // 6: highwater.v1.TopicDescription.configs:type_name -> highwater.v1.ConfigEntry
 	17,  // 7: highwater.v1.PartitionDescription.offsets:type_name -> highwater.v1.PartitionOffsets
-	99,  // 8: highwater.v1.PartitionDescription.error:type_name -> highwater.v1.ErrorDetail
+	101, // 8: highwater.v1.PartitionDescription.error:type_name -> highwater.v1.ErrorDetail
 	15,  // 9: highwater.v1.PartitionDescription.replicas:type_name -> highwater.v1.ReplicaDescription
 	0,   // 10: highwater.v1.ReplicaDescription.role:type_name -> highwater.v1.ReplicaRole
 	16,  // 11: highwater.v1.ReplicaDescription.quarantined_ranges:type_name -> highwater.v1.OffsetRange
 	1,   // 12: highwater.v1.ConfigEntry.source:type_name -> highwater.v1.ConfigSource
-	95,  // 13: highwater.v1.AlterTopicConfigsRequest.set:type_name -> highwater.v1.AlterTopicConfigsRequest.SetEntry
+	97,  // 13: highwater.v1.AlterTopicConfigsRequest.set:type_name -> highwater.v1.AlterTopicConfigsRequest.SetEntry
 	26,  // 14: highwater.v1.DeleteRecordsRequest.partitions:type_name -> highwater.v1.DeleteRecordsPartition
 	28,  // 15: highwater.v1.DeleteRecordsResponse.results:type_name -> highwater.v1.DeleteRecordsResult
-	99,  // 16: highwater.v1.DeleteRecordsResult.error:type_name -> highwater.v1.ErrorDetail
-	33,  // 17: highwater.v1.DescribeCompactionResponse.replicas:type_name -> highwater.v1.ReplicaCompaction
-	37,  // 18: highwater.v1.DescribeClusterResponse.nodes:type_name -> highwater.v1.NodeDescription
-	36,  // 19: highwater.v1.DescribeClusterResponse.recoveries:type_name -> highwater.v1.ClusterRecovery
-	96,  // 20: highwater.v1.DescribeClusterResponse.external_addresses:type_name -> highwater.v1.DescribeClusterResponse.ExternalAddressesEntry
-	43,  // 21: highwater.v1.GetClusterStatusResponse.nodes:type_name -> highwater.v1.NodeStatus
-	41,  // 22: highwater.v1.GetClusterStatusResponse.unavailable:type_name -> highwater.v1.PartitionProblems
-	41,  // 23: highwater.v1.GetClusterStatusResponse.under_replicated:type_name -> highwater.v1.PartitionProblems
-	41,  // 24: highwater.v1.GetClusterStatusResponse.quarantined:type_name -> highwater.v1.PartitionProblems
-	40,  // 25: highwater.v1.GetClusterStatusResponse.balancing:type_name -> highwater.v1.Balancing
-	100, // 26: highwater.v1.GetClusterStatusResponse.backup:type_name -> highwater.v1.BackupStatus
-	42,  // 27: highwater.v1.PartitionProblems.partitions:type_name -> highwater.v1.PartitionProblem
+	101, // 16: highwater.v1.DeleteRecordsResult.error:type_name -> highwater.v1.ErrorDetail
+	35,  // 17: highwater.v1.DescribeCompactionResponse.replicas:type_name -> highwater.v1.ReplicaCompaction
+	39,  // 18: highwater.v1.DescribeClusterResponse.nodes:type_name -> highwater.v1.NodeDescription
+	38,  // 19: highwater.v1.DescribeClusterResponse.recoveries:type_name -> highwater.v1.ClusterRecovery
+	98,  // 20: highwater.v1.DescribeClusterResponse.external_addresses:type_name -> highwater.v1.DescribeClusterResponse.ExternalAddressesEntry
+	45,  // 21: highwater.v1.GetClusterStatusResponse.nodes:type_name -> highwater.v1.NodeStatus
+	43,  // 22: highwater.v1.GetClusterStatusResponse.unavailable:type_name -> highwater.v1.PartitionProblems
+	43,  // 23: highwater.v1.GetClusterStatusResponse.under_replicated:type_name -> highwater.v1.PartitionProblems
+	43,  // 24: highwater.v1.GetClusterStatusResponse.quarantined:type_name -> highwater.v1.PartitionProblems
+	42,  // 25: highwater.v1.GetClusterStatusResponse.balancing:type_name -> highwater.v1.Balancing
+	102, // 26: highwater.v1.GetClusterStatusResponse.backup:type_name -> highwater.v1.BackupStatus
+	44,  // 27: highwater.v1.PartitionProblems.partitions:type_name -> highwater.v1.PartitionProblem
 	2,   // 28: highwater.v1.NodeStatus.mode:type_name -> highwater.v1.NodeMode
 	3,   // 29: highwater.v1.NodeStatus.metadata_role:type_name -> highwater.v1.MetadataRole
-	44,  // 30: highwater.v1.NodeStatus.report:type_name -> highwater.v1.NodeReport
-	99,  // 31: highwater.v1.NodeStatus.error:type_name -> highwater.v1.ErrorDetail
-	46,  // 32: highwater.v1.NodeReport.faults:type_name -> highwater.v1.NodeFault
+	46,  // 30: highwater.v1.NodeStatus.report:type_name -> highwater.v1.NodeReport
+	101, // 31: highwater.v1.NodeStatus.error:type_name -> highwater.v1.ErrorDetail
+	48,  // 32: highwater.v1.NodeReport.faults:type_name -> highwater.v1.NodeFault
 	4,   // 33: highwater.v1.NodeReport.stop_phase:type_name -> highwater.v1.StopPhase
-	45,  // 34: highwater.v1.NodeReport.shared_users:type_name -> highwater.v1.SharedUser
-	43,  // 35: highwater.v1.DescribeNodeResponse.node:type_name -> highwater.v1.NodeStatus
-	50,  // 36: highwater.v1.DescribeNodeResponse.progress:type_name -> highwater.v1.NodeProgress
-	49,  // 37: highwater.v1.DescribeNodeResponse.stop_check:type_name -> highwater.v1.StopCheck
-	51,  // 38: highwater.v1.StopCheck.partitions:type_name -> highwater.v1.StuckPartition
-	73,  // 39: highwater.v1.NodeProgress.moves:type_name -> highwater.v1.Reassignment
-	51,  // 40: highwater.v1.NodeProgress.stuck:type_name -> highwater.v1.StuckPartition
+	47,  // 34: highwater.v1.NodeReport.shared_users:type_name -> highwater.v1.SharedUser
+	45,  // 35: highwater.v1.DescribeNodeResponse.node:type_name -> highwater.v1.NodeStatus
+	52,  // 36: highwater.v1.DescribeNodeResponse.progress:type_name -> highwater.v1.NodeProgress
+	51,  // 37: highwater.v1.DescribeNodeResponse.stop_check:type_name -> highwater.v1.StopCheck
+	53,  // 38: highwater.v1.StopCheck.partitions:type_name -> highwater.v1.StuckPartition
+	75,  // 39: highwater.v1.NodeProgress.moves:type_name -> highwater.v1.Reassignment
+	53,  // 40: highwater.v1.NodeProgress.stuck:type_name -> highwater.v1.StuckPartition
 	2,   // 41: highwater.v1.SetNodeModeRequest.mode:type_name -> highwater.v1.NodeMode
-	61,  // 42: highwater.v1.PlanReassignmentRequest.balance:type_name -> highwater.v1.BalanceGoal
-	62,  // 43: highwater.v1.PlanReassignmentRequest.drain:type_name -> highwater.v1.DrainGoal
-	64,  // 44: highwater.v1.PlanReassignmentRequest.assignment:type_name -> highwater.v1.AssignmentGoal
-	63,  // 45: highwater.v1.PlanReassignmentRequest.replication:type_name -> highwater.v1.ReplicationGoal
-	65,  // 46: highwater.v1.AssignmentGoal.partitions:type_name -> highwater.v1.PartitionAssignment
-	67,  // 47: highwater.v1.PlanReassignmentResponse.plan:type_name -> highwater.v1.ReassignmentPlan
-	51,  // 48: highwater.v1.PlanReassignmentResponse.stuck:type_name -> highwater.v1.StuckPartition
-	68,  // 49: highwater.v1.ReassignmentPlan.moves:type_name -> highwater.v1.PartitionMove
-	97,  // 50: highwater.v1.ReassignmentPlan.replication_factors:type_name -> highwater.v1.ReassignmentPlan.ReplicationFactorsEntry
-	67,  // 51: highwater.v1.ApplyReassignmentRequest.plan:type_name -> highwater.v1.ReassignmentPlan
-	73,  // 52: highwater.v1.ListReassignmentsResponse.reassignments:type_name -> highwater.v1.Reassignment
+	63,  // 42: highwater.v1.PlanReassignmentRequest.balance:type_name -> highwater.v1.BalanceGoal
+	64,  // 43: highwater.v1.PlanReassignmentRequest.drain:type_name -> highwater.v1.DrainGoal
+	66,  // 44: highwater.v1.PlanReassignmentRequest.assignment:type_name -> highwater.v1.AssignmentGoal
+	65,  // 45: highwater.v1.PlanReassignmentRequest.replication:type_name -> highwater.v1.ReplicationGoal
+	67,  // 46: highwater.v1.AssignmentGoal.partitions:type_name -> highwater.v1.PartitionAssignment
+	69,  // 47: highwater.v1.PlanReassignmentResponse.plan:type_name -> highwater.v1.ReassignmentPlan
+	53,  // 48: highwater.v1.PlanReassignmentResponse.stuck:type_name -> highwater.v1.StuckPartition
+	70,  // 49: highwater.v1.ReassignmentPlan.moves:type_name -> highwater.v1.PartitionMove
+	99,  // 50: highwater.v1.ReassignmentPlan.replication_factors:type_name -> highwater.v1.ReassignmentPlan.ReplicationFactorsEntry
+	69,  // 51: highwater.v1.ApplyReassignmentRequest.plan:type_name -> highwater.v1.ReassignmentPlan
+	75,  // 52: highwater.v1.ListReassignmentsResponse.reassignments:type_name -> highwater.v1.Reassignment
 	15,  // 53: highwater.v1.Reassignment.replicas:type_name -> highwater.v1.ReplicaDescription
-	75,  // 54: highwater.v1.CancelReassignmentsRequest.partitions:type_name -> highwater.v1.PartitionSelection
-	75,  // 55: highwater.v1.CancelReassignmentsResponse.cancelled:type_name -> highwater.v1.PartitionSelection
-	79,  // 56: highwater.v1.ListDeletedTopicsResponse.topics:type_name -> highwater.v1.DeletedTopic
-	49,  // 57: highwater.v1.PrepareStopResponse.stop_check:type_name -> highwater.v1.StopCheck
+	77,  // 54: highwater.v1.CancelReassignmentsRequest.partitions:type_name -> highwater.v1.PartitionSelection
+	77,  // 55: highwater.v1.CancelReassignmentsResponse.cancelled:type_name -> highwater.v1.PartitionSelection
+	81,  // 56: highwater.v1.ListDeletedTopicsResponse.topics:type_name -> highwater.v1.DeletedTopic
+	51,  // 57: highwater.v1.PrepareStopResponse.stop_check:type_name -> highwater.v1.StopCheck
 	18,  // 58: highwater.v1.DescribeClusterSettingsResponse.settings:type_name -> highwater.v1.ConfigEntry
-	98,  // 59: highwater.v1.AlterClusterSettingsRequest.set:type_name -> highwater.v1.AlterClusterSettingsRequest.SetEntry
+	100, // 59: highwater.v1.AlterClusterSettingsRequest.set:type_name -> highwater.v1.AlterClusterSettingsRequest.SetEntry
 	5,   // 60: highwater.v1.AdminService.CreateTopic:input_type -> highwater.v1.CreateTopicRequest
 	7,   // 61: highwater.v1.AdminService.ListTopics:input_type -> highwater.v1.ListTopicsRequest
 	10,  // 62: highwater.v1.AdminService.DescribeTopics:input_type -> highwater.v1.DescribeTopicsRequest
 	19,  // 63: highwater.v1.AdminService.AlterTopicConfigs:input_type -> highwater.v1.AlterTopicConfigsRequest
 	21,  // 64: highwater.v1.AdminService.AddPartitions:input_type -> highwater.v1.AddPartitionsRequest
 	23,  // 65: highwater.v1.AdminService.DeleteTopic:input_type -> highwater.v1.DeleteTopicRequest
-	77,  // 66: highwater.v1.AdminService.ListDeletedTopics:input_type -> highwater.v1.ListDeletedTopicsRequest
-	80,  // 67: highwater.v1.AdminService.UndeleteTopic:input_type -> highwater.v1.UndeleteTopicRequest
+	79,  // 66: highwater.v1.AdminService.ListDeletedTopics:input_type -> highwater.v1.ListDeletedTopicsRequest
+	82,  // 67: highwater.v1.AdminService.UndeleteTopic:input_type -> highwater.v1.UndeleteTopicRequest
 	25,  // 68: highwater.v1.AdminService.DeleteRecords:input_type -> highwater.v1.DeleteRecordsRequest
-	29,  // 69: highwater.v1.AdminService.CompactPartition:input_type -> highwater.v1.CompactPartitionRequest
-	31,  // 70: highwater.v1.AdminService.DescribeCompaction:input_type -> highwater.v1.DescribeCompactionRequest
-	34,  // 71: highwater.v1.AdminService.DescribeCluster:input_type -> highwater.v1.DescribeClusterRequest
-	38,  // 72: highwater.v1.AdminService.GetClusterStatus:input_type -> highwater.v1.GetClusterStatusRequest
-	47,  // 73: highwater.v1.AdminService.DescribeNode:input_type -> highwater.v1.DescribeNodeRequest
-	52,  // 74: highwater.v1.AdminService.SetNodeMode:input_type -> highwater.v1.SetNodeModeRequest
-	84,  // 75: highwater.v1.AdminService.PrepareStop:input_type -> highwater.v1.PrepareStopRequest
-	86,  // 76: highwater.v1.AdminService.Advertise:input_type -> highwater.v1.AdvertiseRequest
-	54,  // 77: highwater.v1.AdminService.RemoveNode:input_type -> highwater.v1.RemoveNodeRequest
-	56,  // 78: highwater.v1.AdminService.TransferLeader:input_type -> highwater.v1.TransferLeaderRequest
-	58,  // 79: highwater.v1.AdminService.RecoverPartition:input_type -> highwater.v1.RecoverPartitionRequest
-	60,  // 80: highwater.v1.AdminService.PlanReassignment:input_type -> highwater.v1.PlanReassignmentRequest
-	69,  // 81: highwater.v1.AdminService.ApplyReassignment:input_type -> highwater.v1.ApplyReassignmentRequest
-	71,  // 82: highwater.v1.AdminService.ListReassignments:input_type -> highwater.v1.ListReassignmentsRequest
-	74,  // 83: highwater.v1.AdminService.CancelReassignments:input_type -> highwater.v1.CancelReassignmentsRequest
-	82,  // 84: highwater.v1.AdminService.UnpinPartitions:input_type -> highwater.v1.UnpinPartitionsRequest
-	88,  // 85: highwater.v1.AdminService.ReplaceNode:input_type -> highwater.v1.ReplaceNodeRequest
-	90,  // 86: highwater.v1.AdminService.DescribeClusterSettings:input_type -> highwater.v1.DescribeClusterSettingsRequest
-	92,  // 87: highwater.v1.AdminService.AlterClusterSettings:input_type -> highwater.v1.AlterClusterSettingsRequest
-	6,   // 88: highwater.v1.AdminService.CreateTopic:output_type -> highwater.v1.CreateTopicResponse
-	8,   // 89: highwater.v1.AdminService.ListTopics:output_type -> highwater.v1.ListTopicsResponse
-	11,  // 90: highwater.v1.AdminService.DescribeTopics:output_type -> highwater.v1.DescribeTopicsResponse
-	20,  // 91: highwater.v1.AdminService.AlterTopicConfigs:output_type -> highwater.v1.AlterTopicConfigsResponse
-	22,  // 92: highwater.v1.AdminService.AddPartitions:output_type -> highwater.v1.AddPartitionsResponse
-	24,  // 93: highwater.v1.AdminService.DeleteTopic:output_type -> highwater.v1.DeleteTopicResponse
-	78,  // 94: highwater.v1.AdminService.ListDeletedTopics:output_type -> highwater.v1.ListDeletedTopicsResponse
-	81,  // 95: highwater.v1.AdminService.UndeleteTopic:output_type -> highwater.v1.UndeleteTopicResponse
-	27,  // 96: highwater.v1.AdminService.DeleteRecords:output_type -> highwater.v1.DeleteRecordsResponse
-	30,  // 97: highwater.v1.AdminService.CompactPartition:output_type -> highwater.v1.CompactPartitionResponse
-	32,  // 98: highwater.v1.AdminService.DescribeCompaction:output_type -> highwater.v1.DescribeCompactionResponse
-	35,  // 99: highwater.v1.AdminService.DescribeCluster:output_type -> highwater.v1.DescribeClusterResponse
-	39,  // 100: highwater.v1.AdminService.GetClusterStatus:output_type -> highwater.v1.GetClusterStatusResponse
-	48,  // 101: highwater.v1.AdminService.DescribeNode:output_type -> highwater.v1.DescribeNodeResponse
-	53,  // 102: highwater.v1.AdminService.SetNodeMode:output_type -> highwater.v1.SetNodeModeResponse
-	85,  // 103: highwater.v1.AdminService.PrepareStop:output_type -> highwater.v1.PrepareStopResponse
-	87,  // 104: highwater.v1.AdminService.Advertise:output_type -> highwater.v1.AdvertiseResponse
-	55,  // 105: highwater.v1.AdminService.RemoveNode:output_type -> highwater.v1.RemoveNodeResponse
-	57,  // 106: highwater.v1.AdminService.TransferLeader:output_type -> highwater.v1.TransferLeaderResponse
-	59,  // 107: highwater.v1.AdminService.RecoverPartition:output_type -> highwater.v1.RecoverPartitionResponse
-	66,  // 108: highwater.v1.AdminService.PlanReassignment:output_type -> highwater.v1.PlanReassignmentResponse
-	70,  // 109: highwater.v1.AdminService.ApplyReassignment:output_type -> highwater.v1.ApplyReassignmentResponse
-	72,  // 110: highwater.v1.AdminService.ListReassignments:output_type -> highwater.v1.ListReassignmentsResponse
-	76,  // 111: highwater.v1.AdminService.CancelReassignments:output_type -> highwater.v1.CancelReassignmentsResponse
-	83,  // 112: highwater.v1.AdminService.UnpinPartitions:output_type -> highwater.v1.UnpinPartitionsResponse
-	89,  // 113: highwater.v1.AdminService.ReplaceNode:output_type -> highwater.v1.ReplaceNodeResponse
-	91,  // 114: highwater.v1.AdminService.DescribeClusterSettings:output_type -> highwater.v1.DescribeClusterSettingsResponse
-	93,  // 115: highwater.v1.AdminService.AlterClusterSettings:output_type -> highwater.v1.AlterClusterSettingsResponse
-	88,  // [88:116] is the sub-list for method output_type
-	60,  // [60:88] is the sub-list for method input_type
+	29,  // 69: highwater.v1.AdminService.EraseKey:input_type -> highwater.v1.EraseKeyRequest
+	31,  // 70: highwater.v1.AdminService.CompactPartition:input_type -> highwater.v1.CompactPartitionRequest
+	33,  // 71: highwater.v1.AdminService.DescribeCompaction:input_type -> highwater.v1.DescribeCompactionRequest
+	36,  // 72: highwater.v1.AdminService.DescribeCluster:input_type -> highwater.v1.DescribeClusterRequest
+	40,  // 73: highwater.v1.AdminService.GetClusterStatus:input_type -> highwater.v1.GetClusterStatusRequest
+	49,  // 74: highwater.v1.AdminService.DescribeNode:input_type -> highwater.v1.DescribeNodeRequest
+	54,  // 75: highwater.v1.AdminService.SetNodeMode:input_type -> highwater.v1.SetNodeModeRequest
+	86,  // 76: highwater.v1.AdminService.PrepareStop:input_type -> highwater.v1.PrepareStopRequest
+	88,  // 77: highwater.v1.AdminService.Advertise:input_type -> highwater.v1.AdvertiseRequest
+	56,  // 78: highwater.v1.AdminService.RemoveNode:input_type -> highwater.v1.RemoveNodeRequest
+	58,  // 79: highwater.v1.AdminService.TransferLeader:input_type -> highwater.v1.TransferLeaderRequest
+	60,  // 80: highwater.v1.AdminService.RecoverPartition:input_type -> highwater.v1.RecoverPartitionRequest
+	62,  // 81: highwater.v1.AdminService.PlanReassignment:input_type -> highwater.v1.PlanReassignmentRequest
+	71,  // 82: highwater.v1.AdminService.ApplyReassignment:input_type -> highwater.v1.ApplyReassignmentRequest
+	73,  // 83: highwater.v1.AdminService.ListReassignments:input_type -> highwater.v1.ListReassignmentsRequest
+	76,  // 84: highwater.v1.AdminService.CancelReassignments:input_type -> highwater.v1.CancelReassignmentsRequest
+	84,  // 85: highwater.v1.AdminService.UnpinPartitions:input_type -> highwater.v1.UnpinPartitionsRequest
+	90,  // 86: highwater.v1.AdminService.ReplaceNode:input_type -> highwater.v1.ReplaceNodeRequest
+	92,  // 87: highwater.v1.AdminService.DescribeClusterSettings:input_type -> highwater.v1.DescribeClusterSettingsRequest
+	94,  // 88: highwater.v1.AdminService.AlterClusterSettings:input_type -> highwater.v1.AlterClusterSettingsRequest
+	6,   // 89: highwater.v1.AdminService.CreateTopic:output_type -> highwater.v1.CreateTopicResponse
+	8,   // 90: highwater.v1.AdminService.ListTopics:output_type -> highwater.v1.ListTopicsResponse
+	11,  // 91: highwater.v1.AdminService.DescribeTopics:output_type -> highwater.v1.DescribeTopicsResponse
+	20,  // 92: highwater.v1.AdminService.AlterTopicConfigs:output_type -> highwater.v1.AlterTopicConfigsResponse
+	22,  // 93: highwater.v1.AdminService.AddPartitions:output_type -> highwater.v1.AddPartitionsResponse
+	24,  // 94: highwater.v1.AdminService.DeleteTopic:output_type -> highwater.v1.DeleteTopicResponse
+	80,  // 95: highwater.v1.AdminService.ListDeletedTopics:output_type -> highwater.v1.ListDeletedTopicsResponse
+	83,  // 96: highwater.v1.AdminService.UndeleteTopic:output_type -> highwater.v1.UndeleteTopicResponse
+	27,  // 97: highwater.v1.AdminService.DeleteRecords:output_type -> highwater.v1.DeleteRecordsResponse
+	30,  // 98: highwater.v1.AdminService.EraseKey:output_type -> highwater.v1.EraseKeyResponse
+	32,  // 99: highwater.v1.AdminService.CompactPartition:output_type -> highwater.v1.CompactPartitionResponse
+	34,  // 100: highwater.v1.AdminService.DescribeCompaction:output_type -> highwater.v1.DescribeCompactionResponse
+	37,  // 101: highwater.v1.AdminService.DescribeCluster:output_type -> highwater.v1.DescribeClusterResponse
+	41,  // 102: highwater.v1.AdminService.GetClusterStatus:output_type -> highwater.v1.GetClusterStatusResponse
+	50,  // 103: highwater.v1.AdminService.DescribeNode:output_type -> highwater.v1.DescribeNodeResponse
+	55,  // 104: highwater.v1.AdminService.SetNodeMode:output_type -> highwater.v1.SetNodeModeResponse
+	87,  // 105: highwater.v1.AdminService.PrepareStop:output_type -> highwater.v1.PrepareStopResponse
+	89,  // 106: highwater.v1.AdminService.Advertise:output_type -> highwater.v1.AdvertiseResponse
+	57,  // 107: highwater.v1.AdminService.RemoveNode:output_type -> highwater.v1.RemoveNodeResponse
+	59,  // 108: highwater.v1.AdminService.TransferLeader:output_type -> highwater.v1.TransferLeaderResponse
+	61,  // 109: highwater.v1.AdminService.RecoverPartition:output_type -> highwater.v1.RecoverPartitionResponse
+	68,  // 110: highwater.v1.AdminService.PlanReassignment:output_type -> highwater.v1.PlanReassignmentResponse
+	72,  // 111: highwater.v1.AdminService.ApplyReassignment:output_type -> highwater.v1.ApplyReassignmentResponse
+	74,  // 112: highwater.v1.AdminService.ListReassignments:output_type -> highwater.v1.ListReassignmentsResponse
+	78,  // 113: highwater.v1.AdminService.CancelReassignments:output_type -> highwater.v1.CancelReassignmentsResponse
+	85,  // 114: highwater.v1.AdminService.UnpinPartitions:output_type -> highwater.v1.UnpinPartitionsResponse
+	91,  // 115: highwater.v1.AdminService.ReplaceNode:output_type -> highwater.v1.ReplaceNodeResponse
+	93,  // 116: highwater.v1.AdminService.DescribeClusterSettings:output_type -> highwater.v1.DescribeClusterSettingsResponse
+	95,  // 117: highwater.v1.AdminService.AlterClusterSettings:output_type -> highwater.v1.AlterClusterSettingsResponse
+	89,  // [89:118] is the sub-list for method output_type
+	60,  // [60:89] is the sub-list for method input_type
 	60,  // [60:60] is the sub-list for extension type_name
 	60,  // [60:60] is the sub-list for extension extendee
 	0,   // [0:60] is the sub-list for field type_name
@@ -7489,27 +7657,29 @@ func file_highwater_v1_admin_service_proto_init() {
 		(*DeleteRecordsResult_LogStartOffset)(nil),
 		(*DeleteRecordsResult_Error)(nil),
 	}
-	file_highwater_v1_admin_service_proto_msgTypes[27].OneofWrappers = []any{}
-	file_highwater_v1_admin_service_proto_msgTypes[30].OneofWrappers = []any{}
-	file_highwater_v1_admin_service_proto_msgTypes[34].OneofWrappers = []any{}
-	file_highwater_v1_admin_service_proto_msgTypes[37].OneofWrappers = []any{}
-	file_highwater_v1_admin_service_proto_msgTypes[38].OneofWrappers = []any{}
+	file_highwater_v1_admin_service_proto_msgTypes[24].OneofWrappers = []any{}
+	file_highwater_v1_admin_service_proto_msgTypes[25].OneofWrappers = []any{}
+	file_highwater_v1_admin_service_proto_msgTypes[29].OneofWrappers = []any{}
+	file_highwater_v1_admin_service_proto_msgTypes[32].OneofWrappers = []any{}
+	file_highwater_v1_admin_service_proto_msgTypes[36].OneofWrappers = []any{}
 	file_highwater_v1_admin_service_proto_msgTypes[39].OneofWrappers = []any{}
-	file_highwater_v1_admin_service_proto_msgTypes[53].OneofWrappers = []any{}
-	file_highwater_v1_admin_service_proto_msgTypes[55].OneofWrappers = []any{
+	file_highwater_v1_admin_service_proto_msgTypes[40].OneofWrappers = []any{}
+	file_highwater_v1_admin_service_proto_msgTypes[41].OneofWrappers = []any{}
+	file_highwater_v1_admin_service_proto_msgTypes[55].OneofWrappers = []any{}
+	file_highwater_v1_admin_service_proto_msgTypes[57].OneofWrappers = []any{
 		(*PlanReassignmentRequest_Balance)(nil),
 		(*PlanReassignmentRequest_Drain)(nil),
 		(*PlanReassignmentRequest_Assignment)(nil),
 		(*PlanReassignmentRequest_Replication)(nil),
 	}
-	file_highwater_v1_admin_service_proto_msgTypes[68].OneofWrappers = []any{}
+	file_highwater_v1_admin_service_proto_msgTypes[70].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_highwater_v1_admin_service_proto_rawDesc), len(file_highwater_v1_admin_service_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   94,
+			NumMessages:   96,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -30,6 +30,7 @@ const (
 	AdminService_ListDeletedTopics_FullMethodName       = "/highwater.v1.AdminService/ListDeletedTopics"
 	AdminService_UndeleteTopic_FullMethodName           = "/highwater.v1.AdminService/UndeleteTopic"
 	AdminService_DeleteRecords_FullMethodName           = "/highwater.v1.AdminService/DeleteRecords"
+	AdminService_EraseKey_FullMethodName                = "/highwater.v1.AdminService/EraseKey"
 	AdminService_CompactPartition_FullMethodName        = "/highwater.v1.AdminService/CompactPartition"
 	AdminService_DescribeCompaction_FullMethodName      = "/highwater.v1.AdminService/DescribeCompaction"
 	AdminService_DescribeCluster_FullMethodName         = "/highwater.v1.AdminService/DescribeCluster"
@@ -54,6 +55,8 @@ const (
 // AdminServiceClient is the client API for AdminService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// For operators and their tools.
 //
 // Administers topics, nodes and replica placement.
 //
@@ -95,6 +98,10 @@ type AdminServiceClient interface {
 	UndeleteTopic(ctx context.Context, in *UndeleteTopicRequest, opts ...grpc.CallOption) (*UndeleteTopicResponse, error)
 	// Deletes the records below an offset in each given partition. They never reappear, even if nodes fail.
 	DeleteRecords(ctx context.Context, in *DeleteRecordsRequest, opts ...grpc.CallOption) (*DeleteRecordsResponse, error)
+	// Erases all records of one key from a keyed topic, and leaves a tombstone with the header highwater-erased. When the
+	// call returns, a read of the key gets only that. The replicas and the bucket then remove the records on their own.
+	// Repeating the call is harmless if it has an expected_offset. Needs feature level 21.
+	EraseKey(ctx context.Context, in *EraseKeyRequest, opts ...grpc.CallOption) (*EraseKeyResponse, error)
 	// Lets all replicas of a partition compact it now, and erase the superseded records from all their files. Does not
 	// wait for them. Fails with INVALID_REQUEST unless the topic's cleanup.policy contains compact.
 	CompactPartition(ctx context.Context, in *CompactPartitionRequest, opts ...grpc.CallOption) (*CompactPartitionResponse, error)
@@ -245,6 +252,16 @@ func (c *adminServiceClient) DeleteRecords(ctx context.Context, in *DeleteRecord
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteRecordsResponse)
 	err := c.cc.Invoke(ctx, AdminService_DeleteRecords_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) EraseKey(ctx context.Context, in *EraseKeyRequest, opts ...grpc.CallOption) (*EraseKeyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EraseKeyResponse)
+	err := c.cc.Invoke(ctx, AdminService_EraseKey_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -445,6 +462,8 @@ func (c *adminServiceClient) AlterClusterSettings(ctx context.Context, in *Alter
 // All implementations must embed UnimplementedAdminServiceServer
 // for forward compatibility.
 //
+// For operators and their tools.
+//
 // Administers topics, nodes and replica placement.
 //
 // A change is committed when its call returns: it survives any crash, and is visible on the responding node. It
@@ -485,6 +504,10 @@ type AdminServiceServer interface {
 	UndeleteTopic(context.Context, *UndeleteTopicRequest) (*UndeleteTopicResponse, error)
 	// Deletes the records below an offset in each given partition. They never reappear, even if nodes fail.
 	DeleteRecords(context.Context, *DeleteRecordsRequest) (*DeleteRecordsResponse, error)
+	// Erases all records of one key from a keyed topic, and leaves a tombstone with the header highwater-erased. When the
+	// call returns, a read of the key gets only that. The replicas and the bucket then remove the records on their own.
+	// Repeating the call is harmless if it has an expected_offset. Needs feature level 21.
+	EraseKey(context.Context, *EraseKeyRequest) (*EraseKeyResponse, error)
 	// Lets all replicas of a partition compact it now, and erase the superseded records from all their files. Does not
 	// wait for them. Fails with INVALID_REQUEST unless the topic's cleanup.policy contains compact.
 	CompactPartition(context.Context, *CompactPartitionRequest) (*CompactPartitionResponse, error)
@@ -577,6 +600,9 @@ func (UnimplementedAdminServiceServer) UndeleteTopic(context.Context, *UndeleteT
 }
 func (UnimplementedAdminServiceServer) DeleteRecords(context.Context, *DeleteRecordsRequest) (*DeleteRecordsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteRecords not implemented")
+}
+func (UnimplementedAdminServiceServer) EraseKey(context.Context, *EraseKeyRequest) (*EraseKeyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method EraseKey not implemented")
 }
 func (UnimplementedAdminServiceServer) CompactPartition(context.Context, *CompactPartitionRequest) (*CompactPartitionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CompactPartition not implemented")
@@ -814,6 +840,24 @@ func _AdminService_DeleteRecords_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).DeleteRecords(ctx, req.(*DeleteRecordsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_EraseKey_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EraseKeyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).EraseKey(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_EraseKey_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).EraseKey(ctx, req.(*EraseKeyRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1202,6 +1246,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteRecords",
 			Handler:    _AdminService_DeleteRecords_Handler,
+		},
+		{
+			MethodName: "EraseKey",
+			Handler:    _AdminService_EraseKey_Handler,
 		},
 		{
 			MethodName: "CompactPartition",

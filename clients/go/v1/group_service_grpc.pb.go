@@ -40,6 +40,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
+// For libraries that manage a membership themselves, and for tools that administer groups. Programs consume with
+// RecordService.Poll.
+//
 // Consumer groups. The members of a group share the partitions of the topics that they subscribe to. Each
 // partition is read by one member at a time, and the cluster stores how far the group has read.
 //
@@ -299,6 +302,9 @@ func (c *groupServiceClient) RemoveGroupMember(ctx context.Context, in *RemoveGr
 // GroupServiceServer is the server API for GroupService service.
 // All implementations must embed UnimplementedGroupServiceServer
 // for forward compatibility.
+//
+// For libraries that manage a membership themselves, and for tools that administer groups. Programs consume with
+// RecordService.Poll.
 //
 // Consumer groups. The members of a group share the partitions of the topics that they subscribe to. Each
 // partition is read by one member at a time, and the cluster stores how far the group has read.

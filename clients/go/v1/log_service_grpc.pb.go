@@ -33,6 +33,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
+// For libraries that route, batch and number records themselves, such as the Rust client. Programs use RecordService,
+// which needs none of that.
+//
 // Appends records to partitions and reads them.
 //
 // Requests specify a topic by name, and optionally by topic_id, a hyphenated UUID. If the topic with that name
@@ -205,6 +208,9 @@ func (c *logServiceClient) InitProducer(ctx context.Context, in *InitProducerReq
 // LogServiceServer is the server API for LogService service.
 // All implementations must embed UnimplementedLogServiceServer
 // for forward compatibility.
+//
+// For libraries that route, batch and number records themselves, such as the Rust client. Programs use RecordService,
+// which needs none of that.
 //
 // Appends records to partitions and reads them.
 //

@@ -32,6 +32,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
+// For programs: start here.
+//
 // Writes and reads records. The node hashes keys, removes duplicates, finds leaders and keeps the leases of group
 // members, so a generated stub is a complete client.
 //
@@ -124,6 +126,8 @@ func (c *recordServiceClient) Commit(ctx context.Context, in *CommitRequest, opt
 // RecordServiceServer is the server API for RecordService service.
 // All implementations must embed UnimplementedRecordServiceServer
 // for forward compatibility.
+//
+// For programs: start here.
 //
 // Writes and reads records. The node hashes keys, removes duplicates, finds leaders and keeps the leases of group
 // members, so a generated stub is a complete client.

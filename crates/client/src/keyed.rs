@@ -1,6 +1,7 @@
 //! Single keys of a topic with `keyed=true`: their records, and writes that need them to be unchanged.
 
 mod call;
+mod erase;
 mod watch;
 mod write;
 
@@ -21,6 +22,7 @@ use crate::topic::TopicMetadata;
 
 use watch::Wanted;
 
+pub use erase::ErasedKey;
 pub use watch::{KeyPage, KeyWatch};
 
 /// Treats each key of a topic as a stream of its own. Cheap to clone, and any number of tasks can use it at once.
@@ -110,17 +112,22 @@ impl KeyedTopic {
         partition_for_key(key.as_ref(), self.shared.topic.partitions)
     }
 
-    /// Reads all records of a key into memory. If an open transaction holds some of them back, waits until it ends.
-    /// Cancel-safe.
+    /// Reads all records of a key since its last erasure into memory. If an open transaction holds some of them back,
+    /// waits until it ends. Cancel-safe.
     ///
     /// # Errors
     /// Returns [`ClientError::HeldBack`] if the transaction does not end in time, or another error if the topic is not
     /// keyed or the partition stays unavailable.
     pub async fn history(&self, key: impl AsRef<[u8]>) -> Result<KeyHistory, ClientError> {
-        self.read_to_end(key.as_ref(), Wanted::From(StartPosition::Earliest)).await
+        let mut history = self.read_to_end(key.as_ref(), Wanted::From(StartPosition::Earliest)).await?;
+        if let Some(last) = history.records.iter().rposition(Record::is_erasure) {
+            history.records.drain(..=last);
+        }
+        Ok(history)
     }
 
     /// Like [`KeyedTopic::history`], for the records from an offset on, such as the `next_offset` of an earlier read.
+    /// If the key was erased since, they include a tombstone for which [`Record::is_erasure`] is true.
     ///
     /// # Errors
     /// Also returns `OFFSET_OUT_OF_RANGE` if the partition does not have this offset, because records may then be

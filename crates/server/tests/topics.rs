@@ -3,6 +3,7 @@
 mod changes;
 mod compaction;
 mod compression_type;
+mod erased_keys;
 mod restores;
 mod retention;
 mod schema_validation;

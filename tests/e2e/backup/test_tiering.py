@@ -3,6 +3,7 @@
 import fcntl
 import os
 import signal
+import subprocess
 import time
 
 import pytest
@@ -218,3 +219,27 @@ def test_a_wrong_address_or_key_is_named_at_the_start(s3, start):
         nodes.destroy()
     refused = nodes.attempt(f"serve --check --node-id 1 --data-dir data --storage-url s3://{':'.join(KEYS.values())}@bucket")
     assert "must not contain a key" in refused.stderr and "of-the-test" not in refused.stdout + refused.stderr
+
+
+@pytest.mark.parametrize("is_tiered", [False, True])
+def test_an_erased_key_leaves_the_bucket_and_the_other_keys_are_restored_whole(directory, start, is_tiered):
+    nodes = start(*[directory.url] * 3)
+    nodes.run(f"topic create t --config keyed=true {TIERED if is_tiered else ''}")
+    nodes.run("cluster set backup.retention.ms=1000" + ("" if is_tiered else " backup.enable=true backup.interval.ms=1000"))
+    events = [("ada", "a secret") if number % 10 == 0 else (str(number % 7), value) for number, value in enumerate(values(0, 1000))]
+    nodes.run("produce t -K :", input="".join(f"{key}:{value}\n" for key, value in events))
+    wait_until_cold(nodes) if is_tiered else nodes.run("backup create")
+
+    def is_in_bucket():
+        return subprocess.run(["grep", "-rqsaF", "a secret", directory.root], check=False).returncode != 1
+
+    assert is_in_bucket()
+    assert [copy["kind"] for copy in nodes.json("topic erase t ada")["remaining_copies"]] == ["bucket"]
+    left = [value for key, value in events if key != "ada"] + [""]
+    assert read(nodes, "t") == read_with_kafka(nodes, "t") == left
+    wait_for("the key has left the bucket", lambda: not is_in_bucket())
+    nodes.run("backup create")
+    nodes.run("topic restore t --as copy")
+    assert read(nodes, "copy") == left
+    nodes.run("topic erase copy 3")
+    assert read(nodes, "copy") == [value for key, value in events if key not in ("ada", "3")] + ["", ""]

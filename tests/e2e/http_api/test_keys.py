@@ -213,3 +213,13 @@ def test_the_console_leads_from_the_json_of_a_key_to_its_records(console, api, k
     console.follow("All records of this key")
     console.shows("2 records, the newest first · from the index of keys")
     console.shows("closed", card="Latest value")
+
+
+def test_a_key_is_erased_by_its_text_or_its_bytes(api, keyed):
+    keys = [{"key": AWKWARD}, {"key_base64": BINARY}]
+    api.post(f"{keyed}/records", records=[key | {"value": "event"} for key in [*keys, {"key": "bob"}] * 2])
+    for key in keys:
+        assert api.post(f"{keyed}/erase-key", **key)["had_records"]
+        [tombstone] = last_page(api, keyed, **key)["records"]
+        assert "value" not in tombstone and tombstone["headers"][0]["key"] == "highwater-erased"
+    assert len(last_page(api, keyed, key="bob")["records"]) == 2

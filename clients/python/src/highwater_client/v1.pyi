@@ -716,6 +716,28 @@ class DeleteRecordsResult(_message.Message):
     error: ErrorDetail
     def __init__(self, partition: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., error: _Optional[_Union[ErrorDetail, _Mapping]] = ...) -> None: ...
 
+class EraseKeyRequest(_message.Message):
+    __slots__ = ("topic", "topic_id", "key", "expected_offset")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    EXPECTED_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    topic_id: str
+    key: bytes
+    expected_offset: int
+    def __init__(self, topic: _Optional[str] = ..., topic_id: _Optional[str] = ..., key: _Optional[bytes] = ..., expected_offset: _Optional[int] = ...) -> None: ...
+
+class EraseKeyResponse(_message.Message):
+    __slots__ = ("partition", "offset", "had_records")
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    HAD_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    partition: int
+    offset: int
+    had_records: bool
+    def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., had_records: _Optional[bool] = ...) -> None: ...
+
 class CompactPartitionRequest(_message.Message):
     __slots__ = ("topic", "topic_id", "partition")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -753,20 +775,22 @@ class DescribeCompactionResponse(_message.Message):
     def __init__(self, dirty_bytes: _Optional[int] = ..., reclaimable_bytes: _Optional[int] = ..., replicas: _Optional[_Iterable[_Union[ReplicaCompaction, _Mapping]]] = ...) -> None: ...
 
 class ReplicaCompaction(_message.Message):
-    __slots__ = ("node_id", "is_reachable", "clean_below_offset", "erased_below_offset", "pass_percent", "failure")
+    __slots__ = ("node_id", "is_reachable", "clean_below_offset", "erased_below_offset", "pass_percent", "failure", "keys_erased_below_offset")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     IS_REACHABLE_FIELD_NUMBER: _ClassVar[int]
     CLEAN_BELOW_OFFSET_FIELD_NUMBER: _ClassVar[int]
     ERASED_BELOW_OFFSET_FIELD_NUMBER: _ClassVar[int]
     PASS_PERCENT_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    KEYS_ERASED_BELOW_OFFSET_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     is_reachable: bool
     clean_below_offset: int
     erased_below_offset: int
     pass_percent: int
     failure: str
-    def __init__(self, node_id: _Optional[int] = ..., is_reachable: _Optional[bool] = ..., clean_below_offset: _Optional[int] = ..., erased_below_offset: _Optional[int] = ..., pass_percent: _Optional[int] = ..., failure: _Optional[str] = ...) -> None: ...
+    keys_erased_below_offset: int
+    def __init__(self, node_id: _Optional[int] = ..., is_reachable: _Optional[bool] = ..., clean_below_offset: _Optional[int] = ..., erased_below_offset: _Optional[int] = ..., pass_percent: _Optional[int] = ..., failure: _Optional[str] = ..., keys_erased_below_offset: _Optional[int] = ...) -> None: ...
 
 class DescribeClusterRequest(_message.Message):
     __slots__ = ("min_metadata_version",)

@@ -144,6 +144,10 @@ impl AdminService for FakeNode {
         not_here()
     }
 
+    async fn erase_key(&self, _: Request<v1::EraseKeyRequest>) -> Answer<v1::EraseKeyResponse> {
+        not_here()
+    }
+
     async fn compact_partition(
         &self,
         _: Request<v1::CompactPartitionRequest>,

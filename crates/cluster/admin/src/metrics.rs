@@ -98,11 +98,9 @@ impl Admin {
     pub fn topic_metrics(&self) -> Vec<TopicMetrics> {
         let image = self.cluster.image();
         let mut compaction: BTreeMap<TopicId, (u64, u64)> = BTreeMap::new();
-        for partition in
-            self.replicas.partitions().iter().filter(|partition| partition.compaction_goals().exist())
-        {
+        for partition in self.replicas.partitions().iter().filter(|partition| partition.highest_goal().0 > 0) {
             let (backlog, failures) = compaction.entry(partition.id().topic).or_default();
-            *backlog += partition.dirty_bytes_below(partition.compaction_goals().clean_below);
+            *backlog += partition.cleaner_backlog_bytes();
             *failures += u64::from(partition.log().history().status().failure.is_some());
         }
         let mut lags: BTreeMap<TopicId, u64> = BTreeMap::new();

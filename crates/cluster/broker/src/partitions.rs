@@ -6,6 +6,7 @@
 mod active_producers;
 mod compaction;
 mod end_watch;
+mod erase_key;
 mod fetch;
 mod in_flight_limit;
 mod leader_epoch;

@@ -111,6 +111,8 @@ impl FeatureLevel {
     /// Full followers delete records ahead of their log. Older leaders would not answer their question, and an older
     /// build would forget that its log start is not committed.
     pub const EARLY_LOG_START: Self = Self(21);
+    /// Keys of keyed topics can be erased. Older replicas would keep their records.
+    pub const KEY_ERASURE: Self = Self(21);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every

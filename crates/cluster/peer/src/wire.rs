@@ -352,6 +352,10 @@ pub(crate) struct CleanerStatus {
     pub(crate) pass_percent: u32,
     #[prost(string, optional, tag = "4")]
     pub(crate) failure: Option<String>,
+    #[prost(int64, tag = "5")]
+    pub(crate) keys_removed_below: i64,
+    #[prost(int64, tag = "6")]
+    pub(crate) keys_erased_below: i64,
 }
 
 /// Incarnations that identify a replica as a member of its group.

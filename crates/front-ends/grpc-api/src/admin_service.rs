@@ -166,6 +166,13 @@ impl AdminService for Api {
         Ok(Response::new(v1::UndeleteTopicResponse { metadata_version, topic_id: id.to_string() }))
     }
 
+    async fn erase_key(
+        &self,
+        request: Request<v1::EraseKeyRequest>,
+    ) -> Result<Response<v1::EraseKeyResponse>, Status> {
+        self.session(&request).erase_key(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
     async fn compact_partition(
         &self,
         request: Request<v1::CompactPartitionRequest>,

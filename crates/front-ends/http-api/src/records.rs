@@ -29,6 +29,7 @@ pub(crate) use self::tail::tail;
 pub(crate) use self::write::{write, write_list, write_one};
 use crate::binding::wait_time;
 use crate::caller::Caller;
+use crate::content::from_json;
 use crate::failure::Failure;
 
 /// Outlasts an election. Without a quorum, no topic can have been created.
@@ -37,6 +38,16 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) async fn read(caller: &Caller, request: v1::ReadRecordsRequest) -> Result<v1::RecordPage, Failure> {
     let wait = wait_time(request.wait_ms)?;
     Reader::open(caller.clone(), request).await?.next_page(wait).await
+}
+
+pub(crate) async fn erase(
+    caller: &Caller,
+    request: v1::EraseRecordsRequest,
+) -> Result<v1::EraseKeyResponse, Failure> {
+    let v1::EraseRecordsRequest { topic, key, key_base64, expected_offset } = request;
+    let key = from_json("key", key, key_base64)?;
+    let request = v1::EraseKeyRequest { topic, topic_id: String::new(), key, expected_offset };
+    Ok(caller.admin().erase_key(request).await?.into_inner())
 }
 
 pub(crate) async fn get_topic(

@@ -77,6 +77,8 @@ pub(crate) static ROUTES: &[Route] = &[
     route("PATCH", "/v1/topics/{topic}/configs", "AlterTopicConfigs", Json),
     route("POST", "/v1/topics/{topic}/partitions", "AddPartitions", Json),
     route("POST", "/v1/topics/{topic}/delete-records", "DeleteRecords", Json),
+    route("POST", "/v1/topics/{topic}/erase-key", "EraseRecords", Json)
+        .by(own!(records::erase -> EraseKeyResponse)),
     route("POST", "/v1/topics/{topic}/offsets", "ListOffsets", Json),
     route("GET", "/v1/topics/{topic}/partitions/{partition}/compaction", "DescribeCompaction", Query),
     route("POST", "/v1/topics/{topic}/partitions/{partition}/compaction", "CompactPartition", Query),

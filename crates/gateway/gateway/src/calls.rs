@@ -8,6 +8,7 @@ pub mod authorize;
 mod compaction;
 pub mod delete_records;
 pub mod describe_topics;
+mod erase_key;
 pub mod fetch;
 pub mod groups;
 pub mod list_offsets;

@@ -1,7 +1,7 @@
 //! Tests `consume --key`, and `produce` with a condition.
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use highwater_harness::wait_for;
 use serde_json::{Value, json};
@@ -99,8 +99,6 @@ fn each_read_to_the_end_warns_of_records_behind_an_open_transaction() {
 fn a_command_that_would_shorten_the_histories_warns_first_and_still_runs_in_a_script() {
     let (_folder, node) = keyed("1");
     node.stdout(&["topic", "create", "plain"]);
-    let refused = node.run(&["topic", "erase", "t", "ada"]);
-    assert!(!refused.status.success() && stderr(&refused).contains("history of every other key"));
     for (topic, option, change, warns) in [
         ("t", "--set", "retention.ms=-1", false),
         ("t", "--set", "retention.ms=7d", true),
@@ -113,4 +111,24 @@ fn a_command_that_would_shorten_the_histories_warns_first_and_still_runs_in_a_sc
         assert!(altered.status.success(), "{}", stderr(&altered));
         assert_eq!(stderr(&altered).contains("history of every key"), warns, "{topic} {option} {change}");
     }
+}
+
+#[test]
+fn erasing_two_of_a_hundred_accounts_leaves_them_in_no_file_and_the_others_whole() {
+    let (folder, node) = keyed("4");
+    let event =
+        |number: usize| format!("{}:{}\n", number % 100, if number % 100 < 2 { "a secret" } else { "kept" });
+    assert!(
+        node.feed(&["produce", "t", "-K", ":"], String::from_iter((0..500).map(event)).as_bytes())
+            .status
+            .success()
+    );
+    for found_keys in [2, 0] {
+        let erased = json(&node, &["topic", "erase", "t", "0", "1", "nobody"]);
+        assert_eq!(erased, json!({"name": "t", "keys": 3, "found_keys": found_keys, "remaining_copies": []}));
+    }
+    let files = Command::new("grep").args(["-rlaF", "a secret"]).arg(folder.path()).output().unwrap().stdout;
+    assert_eq!(String::from_utf8_lossy(&files), "");
+    let left = node.stdout(&["consume", "t", "--from", "earliest", "--until-end", "-K", ":"]);
+    assert_eq!((left.matches(":kept").count(), left.lines().count()), (490, 492));
 }

@@ -53,6 +53,8 @@ pub struct Bounds {
     pub end: Offset,
     /// No record below this offset has an older one with the same key in an object.
     pub clean_below: Offset,
+    /// No eraser below this offset has an older record with its key in an object.
+    pub keys_removed_below: Offset,
     /// The records below this offset are from a restore point.
     pub restored_end: Offset,
     /// Whether all replicas have got the restored records. If tiering makes them cold again, they stay cold.

@@ -103,6 +103,8 @@ struct Bounds {
     restored_end: i64,
     #[prost(bool, tag = "20")]
     has_returned: bool,
+    #[prost(int64, tag = "21")]
+    keys_removed_below: i64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -301,6 +303,7 @@ fn write_bounds(bounds: crate::Bounds) -> Bounds {
         local_start: bounds.local_start.0,
         end: bounds.end.0,
         clean_below: bounds.clean_below.0,
+        keys_removed_below: bounds.keys_removed_below.0,
         restored_end: bounds.restored_end.0,
         has_returned: bounds.has_returned,
     }
@@ -315,6 +318,7 @@ fn read_bounds(bounds: Bounds) -> crate::Bounds {
         local_start: Offset(bounds.local_start),
         end: Offset(bounds.end),
         clean_below: Offset(bounds.clean_below),
+        keys_removed_below: Offset(bounds.keys_removed_below),
         restored_end: Offset(bounds.restored_end),
         has_returned: bounds.has_returned,
     }

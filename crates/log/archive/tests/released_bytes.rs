@@ -47,6 +47,7 @@ fn a_change_of_a_manifest_has_its_released_bytes() {
         clean_below: Offset(7),
         restored_end: Offset(8),
         has_returned: true,
+        ..Bounds::default()
     };
     let change =
         ManifestChange { version: ManifestVersion(1), bounds, removed: vec![Offset(9)], added: Vec::new() };

@@ -81,7 +81,8 @@ impl RaftHost {
         damaged: DamagedSegment,
     ) -> Result<Option<RepairedSegment>, RepairError> {
         for source in self.sources(group) {
-            if group.cleaner_status(source.node).await.is_some_and(|status| status.clean_below > Offset::ZERO) {
+            let status = group.cleaner_status(source.node).await.unwrap_or_default();
+            if status.clean_below.max(status.keys_removed_below) > Offset::ZERO {
                 let copy = HistoryCopy::up_to(group.log(), damaged.next, None);
                 return self.complete_repair(group, damaged, copy).await.map(Some);
             }

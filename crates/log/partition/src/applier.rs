@@ -17,6 +17,7 @@ use prost::Message as _;
 use crate::cold_records::ArchiveState;
 use crate::command::PartitionCommand;
 use crate::compaction::{CompactionGoals, GoalsMessage};
+use crate::keys::ErasureState;
 use crate::producer_state::ProducerState;
 use crate::transaction_state::{TransactionState, TransactionsMessage};
 use crate::waiters::Waiters;
@@ -34,6 +35,7 @@ pub struct AppliedState {
     pub(crate) producers: Mutex<ProducerState>,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) compaction: Mutex<CompactionGoals>,
+    pub(crate) erasure: Mutex<ErasureState>,
     pub(crate) transactions: Mutex<TransactionState>,
     pub(crate) archive: ArchiveState,
     /// Each fetch of any topic needs these two, so they take no lock.
@@ -100,6 +102,10 @@ impl PartitionApplier {
                 Some(local_start) => Applied { log_start: Some(local_start), ..Applied::default() },
                 None => Applied { response: Bytes::from_static(b"outdated"), ..Applied::default() },
             },
+            Ok(PartitionCommand::EraseKeys(steps)) => {
+                self.state.erasure.lock().raise(steps);
+                Applied::default()
+            }
             Ok(PartitionCommand::Barrier) => Applied::default(),
             Err(error) => {
                 // Ignoring the command is safe, because every other node with this version ignores it as well.
@@ -123,6 +129,9 @@ impl Applier for PartitionApplier {
                 // Readers must stop before they can see the batch. They may go on only once they can see its marker.
                 if batch.is_transactional() && first_open.is_none_or(|first| first > batch.base_offset()) {
                     self.state.publish_first_open();
+                }
+                if batch.is_eraser() {
+                    self.state.erasure.lock().note_eraser(batch.base_offset());
                 }
                 self.new_bytes += batch.size_in_bytes() as u64;
                 Applied::default()
@@ -154,6 +163,7 @@ impl Applier for PartitionApplier {
         let manifest = self.state.archive.manifest().map(|manifest| manifest.encode());
         let snapshot = Snapshot {
             compaction,
+            erasure: Some(*self.state.erasure.lock()).filter(ErasureState::has_erasers),
             version: match (&manifest, &transactions) {
                 (Some(_), _) => MANIFEST_VERSION,
                 (None, Some(_)) => TRANSACTIONS_VERSION,
@@ -167,7 +177,7 @@ impl Applier for PartitionApplier {
     }
 
     fn restore(&mut self, state: &[u8]) -> Result<(), RestoreError> {
-        let (mut producers, goals, transactions, manifest) =
+        let Decoded { mut producers, goals, erasure, transactions, manifest } =
             if state.is_empty() { Default::default() } else { decode(state)? };
         producers.keep_until_marker(transactions.open().map(|open| open.producer));
         *self.state.transactions.lock() = transactions;
@@ -175,6 +185,7 @@ impl Applier for PartitionApplier {
         *self.state.producers.lock() =
             if mutant!(DedupForgotten) { ProducerState::default() } else { producers };
         *self.state.compaction.lock() = goals;
+        *self.state.erasure.lock() = erasure;
         self.state.archive.restore(manifest);
         self.new_bytes = 0;
         self.log_start_moved = false;
@@ -216,8 +227,7 @@ pub fn state_with_gaps(records_end: Offset) -> Bytes {
 
 /// Returns the first offset of the oldest transaction that is open in a snapshot.
 pub(crate) fn first_open_in(state: &[u8]) -> Result<Option<Offset>, RestoreError> {
-    let (_, _, transactions, _) = decode(state)?;
-    Ok(transactions.open().next().map(|open| open.first_offset))
+    Ok(decode(state)?.transactions.open().next().map(|open| open.first_offset))
 }
 
 /// Replaces the goals of compaction in a snapshot.
@@ -228,11 +238,18 @@ pub(crate) fn with_goals(state: &[u8], goals: CompactionGoals) -> Result<Bytes, 
     Ok(applier.snapshot())
 }
 
-/// Decodes a snapshot of [`PartitionApplier`].
-fn decode(
-    encoded: &[u8],
-) -> Result<(ProducerState, CompactionGoals, TransactionState, Option<Manifest>), RestoreError> {
-    let Snapshot { version, producers, compaction, transactions, manifest } =
+/// The contents of a [`Snapshot`].
+#[derive(Default)]
+struct Decoded {
+    producers: ProducerState,
+    goals: CompactionGoals,
+    erasure: ErasureState,
+    transactions: TransactionState,
+    manifest: Option<Manifest>,
+}
+
+fn decode(encoded: &[u8]) -> Result<Decoded, RestoreError> {
+    let Snapshot { version, producers, compaction, transactions, manifest, erasure } =
         Snapshot::decode(encoded).map_err(|error| RestoreError(error.to_string()))?;
     if !(SNAPSHOT_VERSION..=MANIFEST_VERSION).contains(&version) {
         return Err(RestoreError(format!(
@@ -242,12 +259,13 @@ fn decode(
     let producers = ProducerState::restore(&producers).map_err(|error| RestoreError(error.to_string()))?;
     let manifest = manifest.as_deref().map(Manifest::decode).transpose();
     let manifest = manifest.map_err(|error| RestoreError(error.to_string()))?;
-    Ok((
+    Ok(Decoded {
         producers,
-        compaction.unwrap_or_default().into(),
-        transactions.map(TransactionState::restore).transpose()?.unwrap_or_default(),
+        goals: compaction.unwrap_or_default().into(),
+        erasure: erasure.unwrap_or_default(),
+        transactions: transactions.map(TransactionState::restore).transpose()?.unwrap_or_default(),
         manifest,
-    ))
+    })
 }
 
 /// Encoded state of a [`PartitionApplier`].
@@ -266,4 +284,7 @@ struct Snapshot {
     /// Encoded by [`Manifest::encode`].
     #[prost(bytes = "vec", optional, tag = "5")]
     manifest: Option<Vec<u8>>,
+    /// Absent until a key is erased, which needs a feature level.
+    #[prost(message, optional, tag = "6")]
+    erasure: Option<ErasureState>,
 }

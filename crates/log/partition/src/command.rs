@@ -7,7 +7,7 @@ use highwater_archive::ManifestChange;
 use highwater_types::Offset;
 use prost::Message as _;
 
-use crate::CompactionGoals;
+use crate::{CompactionGoals, ErasureSteps};
 
 /// Version of the encoding.
 const VERSION: u32 = 1;
@@ -27,6 +27,8 @@ pub enum PartitionCommand {
     Barrier,
     /// Raises the goals of compaction.
     Compact(CompactionGoals),
+    /// Moves the erasure of keys on.
+    EraseKeys(ErasureSteps),
     /// Changes the list of objects in the bucket. The response is empty if the change was accepted.
     ChangeManifest(ManifestChange),
 }
@@ -79,6 +81,7 @@ impl PartitionCommand {
             }
             Self::Compact(goals) => wire::Body::Compact(goals.into()),
             Self::ChangeManifest(ref change) => wire::Body::ChangeManifest(change.encode()),
+            Self::EraseKeys(steps) => wire::Body::EraseKeys(steps),
             Self::Barrier => wire::Body::Barrier(wire::Barrier {}),
         };
         let command = wire::Command { version: VERSION, body: Some(body) };
@@ -102,6 +105,7 @@ impl PartitionCommand {
             }
             Some(wire::Body::Barrier(wire::Barrier {})) => Ok(Self::Barrier),
             Some(wire::Body::Compact(goals)) => Ok(Self::Compact(goals.into())),
+            Some(wire::Body::EraseKeys(steps)) => Ok(Self::EraseKeys(steps)),
             Some(wire::Body::ChangeManifest(change)) => ManifestChange::decode(&change)
                 .map(Self::ChangeManifest)
                 .map_err(|error| malformed(error.to_string())),
@@ -118,7 +122,7 @@ mod wire {
     pub(super) struct Command {
         #[prost(uint32, tag = "1")]
         pub(super) version: u32,
-        #[prost(oneof = "Body", tags = "2, 3, 4, 5")]
+        #[prost(oneof = "Body", tags = "2, 3, 4, 5, 6")]
         pub(super) body: Option<Body>,
     }
 
@@ -133,6 +137,8 @@ mod wire {
         /// Encoded by [`highwater_archive::ManifestChange::encode`].
         #[prost(bytes = "vec", tag = "5")]
         ChangeManifest(Vec<u8>),
+        #[prost(message, tag = "6")]
+        EraseKeys(crate::ErasureSteps),
     }
 
     #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

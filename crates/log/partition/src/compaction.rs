@@ -12,7 +12,7 @@ use std::time::Duration;
 use highwater_storage::RaftLog;
 use highwater_storage::history::CleanerStatus;
 use highwater_types::limits::ADMIN_TIMEOUT_MS;
-use highwater_types::{NodeId, Offset, TimestampMs};
+use highwater_types::{NodeId, Offset, Term, TimestampMs};
 use tokio::time::timeout;
 
 use crate::replica::Replica;
@@ -38,9 +38,16 @@ impl<R: Replica> Partition<R> {
         *self.inner.applied.compaction.lock()
     }
 
-    /// Returns whether the topic is compacted, or once was. Only a serving leader then serves reads (C5).
+    /// Returns the offset below which records cancel older ones, by compaction or as erasers. 0 if none ever did.
+    pub fn highest_goal(&self) -> Offset {
+        self.compaction_goals().clean_below.max(self.erasure_goal())
+    }
+
+    /// Returns whether the topic is compacted, once was, or has erased a key. Only a serving leader then serves reads (C5).
     pub fn is_compacted(&self) -> bool {
-        self.config().cleanup_policy.compacts() || self.compaction_goals().exist()
+        self.config().cleanup_policy.compacts()
+            || self.compaction_goals().exist()
+            || self.erasure().has_erasers()
     }
 }
 
@@ -73,8 +80,7 @@ impl Partition {
             && let Some(end) =
                 when_to_compact::next_goal(&self.files(), clean_below.max(log_start), &config, now)
         {
-            let end = self.inner.applied.archive.cut(status.term).map_or(end, |cut| cut.stable_end.min(end));
-            goals.clean_below = end.min(self.last_stable_offset().offset()).max(goals.clean_below);
+            goals.clean_below = end.min(self.goal_limit(status.term)).max(goals.clean_below);
         }
         goals.drop_tombstones_below = tombstones::droppable_below(&goals, &config, now);
         if let Some(mark) = self.next_mark(&goals, clean_below, &config, silence).await {
@@ -119,18 +125,37 @@ impl Partition {
             share.map(|share| ((dirty_bytes as f64 * f64::from(share)) as u64).min(log.size_bytes()));
         let mut replicas = self.cleaner_statuses().await;
         // Readers still get the superseded records that are cold.
-        if let Some(cold) = self.manifest_with(self.log_start()).map(|manifest| manifest.bounds.clean_below) {
+        if let Some(cold) = self.manifest_with(self.log_start()).map(|manifest| manifest.bounds) {
             for status in replicas.iter_mut().filter_map(|(_, status)| status.as_mut()) {
-                status.clean_below = status.clean_below.min(cold);
-                status.erased_below = status.erased_below.min(cold);
+                status.clean_below = status.clean_below.min(cold.clean_below);
+                status.erased_below = status.erased_below.min(cold.clean_below);
+                status.keys_removed_below = status.keys_removed_below.min(cold.keys_removed_below);
+                status.keys_erased_below = status.keys_erased_below.min(cold.keys_removed_below);
             }
         }
         Ok(CompactionDescription { dirty_bytes, reclaimable_bytes, replicas })
     }
 
     /// Estimates the size of the records below `end` that no pass on this node has seen.
-    pub fn dirty_bytes_below(&self, end: Offset) -> u64 {
+    fn dirty_bytes_below(&self, end: Offset) -> u64 {
         self.log().bytes_in(self.log().history().cleanliness().clean_below.max(self.log_start())..end)
+    }
+
+    /// Estimates the size of the records that this node has yet to reach its goals for.
+    pub fn cleaner_backlog_bytes(&self) -> u64 {
+        let unerased = self.log().history().keys_removed_below().max(self.log_start())..self.erasure_goal();
+        self.dirty_bytes_below(self.compaction_goals().clean_below) + self.log().bytes_in(unerased)
+    }
+
+    /// No goal passes an open transaction, or the end of a restore point that is being uploaded (B8).
+    pub(crate) fn goal_limit(&self, term: Term) -> Offset {
+        let stable_end = self.last_stable_offset().offset();
+        self.inner.applied.archive.cut(term).map_or(stable_end, |cut| cut.stable_end.min(stable_end))
+    }
+
+    pub(crate) async fn commit_goals(&self, command: PartitionCommand) -> Result<(), PartitionError> {
+        let committed = timeout(Duration::from_millis(ADMIN_TIMEOUT_MS), self.inner.propose(command)).await;
+        committed.map_err(|_| PartitionError::DeadlinePassed)?.map(drop)
     }
 
     async fn cleaner_statuses(&self) -> Vec<(NodeId, Option<CleanerStatus>)> {
@@ -151,9 +176,7 @@ impl Partition {
         if goals == before {
             return Ok(false);
         }
-        let proposed = self.inner.propose(PartitionCommand::Compact(goals));
-        let committed = timeout(Duration::from_millis(ADMIN_TIMEOUT_MS), proposed).await;
-        committed.map_err(|_| PartitionError::DeadlinePassed)??;
+        self.commit_goals(PartitionCommand::Compact(goals)).await?;
         Ok(true)
     }
 }

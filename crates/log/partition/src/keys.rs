@@ -7,10 +7,12 @@
 //!
 //! The index only proposes offsets. Each of them is read like any other record, so compaction, transactions and
 //! tiering need not know of keys. What no run covers is read from the log. `docs/internals/keys.md` has the rules K1
-//! to K5.
+//! to K6.
 
 mod candidates;
 mod condition;
+mod erase;
+mod erasure_state;
 mod home;
 mod index;
 mod indexer;
@@ -19,6 +21,9 @@ mod read;
 mod search;
 
 pub(crate) use self::condition::KeyCheck;
+pub use self::erase::ErasedKey;
+pub(crate) use self::erasure_state::ErasureState;
+pub use self::erasure_state::ErasureSteps;
 pub use self::home::KeyHome;
 pub(crate) use self::home::KeyInspector;
 pub use self::read::{KeyQuery, KeyRecords, KeyWatch};

@@ -49,7 +49,7 @@ pub use command::{CommandError, LogStartReason, PartitionCommand};
 pub use compaction::{CompactionDescription, CompactionGoals};
 pub use delete_records::DeleteBefore;
 pub use error::PartitionError;
-pub use keys::{KeyHome, KeyQuery, KeyRecords, KeyWatch};
+pub use keys::{ErasedKey, ErasureSteps, KeyHome, KeyQuery, KeyRecords, KeyWatch};
 pub use log_version::LogVersion;
 pub use new_record::NewRecord;
 pub use partition::{Partition, PartitionDescription};

@@ -18,6 +18,8 @@ pub struct LogVersion {
     leader_epoch: LeaderEpoch,
     /// Changes when compaction has removed records.
     clean_below: Offset,
+    /// Changes when an erasure has.
+    keys_removed_below: Offset,
     /// A value must not be served after its tombstone (C5).
     drop_tombstones_below: Offset,
 }
@@ -36,11 +38,17 @@ impl LogInstance {
 impl<R: Replica> Partition<R> {
     /// Must be called before the read, so that a change during the read outdates its batches.
     pub(crate) fn log_version(&self, leader_epoch: LeaderEpoch, offset: Offset) -> LogVersion {
-        let clean_below = match self.manifest_with(offset) {
-            Some(manifest) => manifest.bounds.clean_below,
-            None => self.inner.replica.clean_below(),
+        let (clean_below, keys_removed_below) = match self.manifest_with(offset) {
+            Some(manifest) => (manifest.bounds.clean_below, manifest.bounds.keys_removed_below),
+            None => (self.inner.replica.clean_below(), self.inner.replica.keys_removed_below()),
         };
         let drop_tombstones_below = self.compaction_goals().drop_tombstones_below;
-        LogVersion { instance: self.inner.instance, leader_epoch, clean_below, drop_tombstones_below }
+        LogVersion {
+            instance: self.inner.instance,
+            leader_epoch,
+            clean_below,
+            keys_removed_below,
+            drop_tombstones_below,
+        }
     }
 }

@@ -80,6 +80,10 @@ impl Replica for RaftGroup {
         self.log().segments().is_some()
     }
 
+    fn keys_removed_below(&self) -> Offset {
+        self.log().history().keys_removed_below()
+    }
+
     fn clean_below(&self) -> Offset {
         self.log().history().cleanliness().clean_below
     }

@@ -89,6 +89,9 @@ pub trait Replica: Send + Sync + 'static {
     /// Returns the offset below which no record has an older one with its key.
     fn clean_below(&self) -> Offset;
 
+    /// Returns the offset below which no eraser has an older record with its key.
+    fn keys_removed_below(&self) -> Offset;
+
     /// Like [`Replica::read`] for an offset in the compacted history, whose batches may have gaps. Returns `None` for other
     /// offsets.
     fn read_history(

@@ -104,6 +104,8 @@ fn check_contents(
         Err(RecordsError::MaxTimestampMismatch { actual, .. }) => batch.with_max_timestamp(TimestampMs(actual)),
         verified => verified.map(|()| batch)?,
     };
+    // The right to write is no right to erase. A program that copies batches may still pass an eraser on.
+    let batch = batch.without_eraser_mark();
     if let Some(bounds) = TimeBounds::of(config, now) {
         bounds.check(batch.max_timestamp())?;
         // The batch header contains only the latest timestamp, so the lower bound requires a second pass over

@@ -137,6 +137,7 @@ async fn compact(node: &Node) {
     let clean_below = node.partition.compact_now().await.unwrap();
     let plan = PassPlan {
         clean_below,
+        remove_keys_below: Offset::ZERO,
         drop_tombstones_below: Offset::ZERO,
         merges_files: true,
         map_bytes_max: 1 << 20,

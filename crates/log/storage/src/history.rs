@@ -6,10 +6,11 @@
 //! ```
 //!
 //! Each replica has a complete history of its own, which is part of its checkpoints. `docs/internals/compaction.md` has the
-//! rules C1 to C5. This module never decides when to compact.
+//! rules C1 to C6. This module never decides when to compact.
 //!
 //! Invariants:
 //! - `tombstones_from ≤ clean_below ≤ end`, and `erased_below ≤ clean_below`. `end` never goes back.
+//! - `keys_erased_below ≤ keys_removed_below ≤ end`. Both go back when older records arrive (C6).
 //! - Files are in order, do not overlap, and are not empty. Offsets between them have no records.
 //!
 //! A pass reads only committed records, so `end` never exceeds the high watermark. A replaced file becomes garbage,
@@ -23,6 +24,7 @@ mod key_map;
 mod lookup;
 mod manifest;
 mod pass;
+mod pass_map;
 mod prepend;
 mod writer;
 
@@ -44,8 +46,9 @@ pub(crate) use folder::{FileName, Folder};
 pub use key_map::KeyMap;
 pub use manifest::{Cleanliness, EpochStart, FileRecord, HistoryManifest};
 pub use pass::{ABORTED_MAX, Pass, PassPlan, PassStep};
+pub use pass_map::{Erasers, PassMap};
 
-/// The history of one replica. Empty unless its topic has been compacted or restored.
+/// The history of one replica. Empty unless its topic has been compacted or restored, or a key was erased.
 pub struct History {
     folder: Arc<Folder>,
     /// A copy of `Contents::end`, because each fetch of any topic compares its offset with it.
@@ -73,6 +76,8 @@ pub struct Contents {
     end: Offset,
     cleanliness: Cleanliness,
     erased_below: Offset,
+    keys_removed_below: Offset,
+    keys_erased_below: Offset,
     freed_share: Option<f32>,
 }
 
@@ -83,6 +88,10 @@ pub struct CleanerStatus {
     pub clean_below: Offset,
     /// What the records below this offset have superseded is in no file of the node, not even in the journal.
     pub erased_below: Offset,
+    /// See [`History::keys_removed_below`].
+    pub keys_removed_below: Offset,
+    /// What the erasers below this offset have cancelled is in no file of the node, not even in the journal.
+    pub keys_erased_below: Offset,
     /// Progress of the running pass, or 0.
     pub pass_percent: u32,
     /// Why the last attempt failed.
@@ -137,6 +146,11 @@ impl History {
         self.state.lock().contents.cleanliness
     }
 
+    /// Returns the offset below which no eraser has an older record with its key.
+    pub fn keys_removed_below(&self) -> Offset {
+        self.state.lock().contents.keys_removed_below
+    }
+
     /// Returns the bytes that the last pass freed for each new byte that it found.
     pub fn freed_share(&self) -> Option<f32> {
         self.state.lock().contents.freed_share
@@ -148,6 +162,8 @@ impl History {
         CleanerStatus {
             clean_below: contents.cleanliness.clean_below,
             erased_below: contents.erased_below,
+            keys_removed_below: contents.keys_removed_below,
+            keys_erased_below: contents.keys_erased_below,
             pass_percent: *pass_percent,
             failure: failure.clone(),
         }
@@ -169,10 +185,13 @@ impl History {
         self.folder.sync_with_parent()
     }
 
-    /// Raises [`CleanerStatus::erased_below`]. The next checkpoint makes this durable.
-    pub fn note_erased(&self, below: Offset) {
+    /// Raises [`CleanerStatus::erased_below`] and [`CleanerStatus::keys_erased_below`]. The next checkpoint makes this
+    /// durable.
+    pub fn note_erased(&self, below: Offset, keys_below: Offset) {
         let contents = &mut self.state.lock().contents;
         contents.erased_below = contents.erased_below.max(below).min(contents.cleanliness.clean_below);
+        contents.keys_erased_below =
+            contents.keys_erased_below.max(keys_below).min(contents.keys_removed_below);
     }
 
     /// Returns whether a checkpoint would delete files.
@@ -284,7 +303,15 @@ impl Contents {
         self.end = self.end.max(offsets.end);
     }
 
+    /// Call this when records arrive that the erasers from `offset` on may cancel (C6).
+    fn repeat_erasure_from(&mut self, offset: Offset) {
+        self.keys_removed_below = self.keys_removed_below.min(offset);
+        self.keys_erased_below = self.keys_erased_below.min(offset);
+    }
+
     fn assert_invariants(&self) {
+        let keys = [self.keys_erased_below, self.keys_removed_below, self.end];
+        assert!(keys.is_sorted(), "the erasure of keys is ahead of itself or of the history: {keys:?}");
         let Cleanliness { clean_below, tombstones_from } = self.cleanliness;
         assert!(
             tombstones_from.max(self.erased_below) <= clean_below && clean_below <= self.end,

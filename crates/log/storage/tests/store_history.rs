@@ -86,6 +86,7 @@ impl Replica {
             (self.end(), if drops_tombstones { self.end() } else { Offset::ZERO });
         PassPlan {
             clean_below,
+            remove_keys_below: Offset::ZERO,
             drop_tombstones_below,
             merges_files: true,
             map_bytes_max: 1 << 20,
@@ -397,7 +398,7 @@ fn returned_records_and_their_log_start_survive_a_power_cut_together_and_reach_a
         }
         let prepend = |replica: &Replica, from: Offset, below: Offset| {
             replica.log.install(Box::new(Returning)).unwrap();
-            replica.log.prepend(from..below, batches.clone(), Cleanliness::default())
+            replica.log.prepend(from..below, batches.clone(), Cleanliness::default(), Offset::ZERO)
         };
         replica.log.install_snapshot(source.log.applied_snapshot().unwrap().encode()).await.unwrap();
         prepend(&replica, middle, end).unwrap();

@@ -29,6 +29,8 @@ impl Partitions {
         index: PartitionIndex,
     ) -> Result<CompactionDescription, BrokerError> {
         let route = self.route_to_cleaner(topic, index)?;
+        // Whoever asks is waiting, so an erasure does not wait for the next maintenance. That repeats a failed attempt.
+        let _ = route.partition.schedule_erasure().await;
         self.replicas.host().cleaner_wanted().notify_one();
         route.partition.describe_compaction().await.map_err(|error| self.explain(&error, &route))
     }

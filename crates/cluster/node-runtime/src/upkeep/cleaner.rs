@@ -12,7 +12,7 @@ use futures_util::{StreamExt as _, stream};
 use highwater_consensus::Throttle;
 use highwater_partition::Partition;
 use highwater_storage::disk::blocking;
-use highwater_storage::history::{HistoryError, Pass, PassPlan};
+use highwater_storage::history::{CleanerStatus, HistoryError, Pass, PassPlan};
 use highwater_types::dynamic_settings::{CLEANER_MEMORY, CLEANER_RATE};
 use highwater_types::{Offset, PartitionId, Random, parallelism};
 use tokio::time::{Instant, sleep, timeout};
@@ -74,12 +74,14 @@ impl Cleaner {
             self.retry_at.retain(|_, at| *at > Instant::now());
             let mut partitions = self.replicas.partitions();
             partitions.retain(|partition| {
-                partition.compaction_goals().exist() && partition.status().quarantined.is_none()
+                partition.highest_goal() > Offset::ZERO && partition.status().quarantined.is_none()
             });
             // Readers or an operator wait for these.
             let (urgent, others): (Vec<_>, Vec<_>) = partitions.into_iter().partition(|partition| {
                 let (goals, status) = (partition.compaction_goals(), partition.log().history().status());
-                status.clean_below < goals.mark || status.erased_below < goals.erase_below
+                status.clean_below < goals.mark
+                    || status.erased_below < goals.erase_below
+                    || status.keys_erased_below < partition.erasure_goal()
             });
             let has_cleaned = self.clean_each(&urgent, every).await;
             self.erase(urgent).await;
@@ -114,12 +116,14 @@ impl Cleaner {
             return Outcome::Outdated;
         }
         plan.map_bytes_max /= concurrency;
-        let (began, size) = (Instant::now(), || log.bytes_in(Offset::ZERO..plan.clean_below));
+        let (began, size) =
+            (Instant::now(), || log.bytes_in(Offset::ZERO..plan.clean_below.max(plan.remove_keys_below)));
         let bytes_before = size();
         let (outcome, failure) = match self.run_pass(&partition, plan).await {
             Ok(()) => {
-                let (below, bytes_after) = (log.history().cleanliness().clean_below, size());
-                tracing::info!(partition = %id, %below, bytes_before, bytes_after, took = ?began.elapsed(), "compacted");
+                let CleanerStatus { clean_below: below, keys_removed_below, .. } = log.history().status();
+                let bytes_after = size();
+                tracing::info!(partition = %id, %below, %keys_removed_below, bytes_before, bytes_after, took = ?began.elapsed(), "compacted");
                 (Outcome::Cleaned, None)
             }
             Err(HistoryError::Outdated) => (Outcome::Outdated, None),
@@ -144,10 +148,14 @@ impl Cleaner {
         let (goals, mut hash_key) = (partition.compaction_goals(), [0; 16]);
         self.random.fill(&mut hash_key);
         let memory = self.cluster.settings().number_on(self.cluster.node(), &CLEANER_MEMORY);
+        let config = partition.config();
+        let has_retention =
+            config.retention_ms.is_some() || config.retention_bytes.is_some() || config.is_tiered();
         PassPlan {
             clean_below: goals.clean_below,
             drop_tombstones_below: goals.drop_tombstones_below,
-            merges_files: !partition.config().cleanup_policy.deletes_segments(),
+            remove_keys_below: partition.erasure_goal(),
+            merges_files: !(config.cleanup_policy.deletes_segments() && has_retention),
             map_bytes_max: usize::try_from(memory).unwrap_or(usize::MAX).min(
                 if CLEANER_MEMORY.default.parse() == Ok(memory) { self.default_bytes_max } else { usize::MAX },
             ),
@@ -189,9 +197,12 @@ impl Cleaner {
     /// Deletes the last copies of superseded records: in replaced files, and in the journal.
     async fn erase(&self, partitions: Vec<Partition>) {
         let due = partitions.iter().filter_map(|partition| {
-            let (below, status) =
-                (partition.compaction_goals().erase_below, partition.log().history().status());
-            (status.erased_below < below && below <= status.clean_below).then_some((partition.log(), below))
+            let (goal, status) = (partition.compaction_goals().erase_below, partition.log().history().status());
+            let below = Some(goal).filter(|_| status.erased_below < goal && goal <= status.clean_below);
+            let keys_below = Some(status.keys_removed_below).filter(|below| status.keys_erased_below < *below);
+            below
+                .or(keys_below)
+                .map(|_| (partition.log(), below.unwrap_or_default(), keys_below.unwrap_or_default()))
         });
         let mut due: Vec<_> = due.collect();
         if due.is_empty() {
@@ -199,7 +210,9 @@ impl Cleaner {
         }
         self.purge_segments().await;
         // A leader keeps its segments while it sends them to a follower.
-        due.retain(|(log, below)| log.segments().is_some_and(|segments| segments.start_offset() >= *below));
+        due.retain(|&(log, below, keys_below)| {
+            log.segments().is_some_and(|segments| segments.start_offset() >= below.max(keys_below))
+        });
         if due.is_empty() {
             return;
         }
@@ -210,13 +223,13 @@ impl Cleaner {
                 "superseded records are still in the journal; erasing them will be tried again"
             );
         }
-        for (log, below) in due {
+        for (log, below, keys_below) in due {
             let synced = Arc::clone(log);
             let synced = blocking(log.disk(), move || synced.history().sync_deletions()).await;
             let failure = failure.clone().or(synced.err().map(|error| error.to_string()));
             log.history().note_outcome(failure.clone());
             if failure.is_none() {
-                log.history().note_erased(below);
+                log.history().note_erased(below, keys_below);
             }
         }
     }

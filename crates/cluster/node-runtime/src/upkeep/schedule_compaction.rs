@@ -1,4 +1,4 @@
-//! Lets the partitions that this node leads decide whether they are due for compaction.
+//! Lets the partitions that this node leads decide whether they are due for compaction, or for the erasure of keys.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +17,15 @@ pub(super) async fn schedule_compaction(cluster: Arc<Cluster>, replicas: Arc<Loc
             continue;
         }
         for partition in replicas.partitions() {
-            match partition
-                .schedule_compaction(|node| host.last_heard(node).unwrap_or_else(|| started.elapsed()))
-                .await
+            let silence = |node| host.last_heard(node).unwrap_or_else(|| started.elapsed());
+            for scheduled in [partition.schedule_compaction(silence).await, partition.schedule_erasure().await]
             {
-                Ok(true) => host.cleaner_wanted().notify_one(),
-                Ok(false) => {}
-                Err(error) => {
-                    tracing::debug!(partition = %partition.id(), %error, "compaction is not scheduled yet")
+                match scheduled {
+                    Ok(true) => host.cleaner_wanted().notify_one(),
+                    Ok(false) => {}
+                    Err(error) => {
+                        tracing::debug!(partition = %partition.id(), %error, "compaction is not scheduled yet")
+                    }
                 }
             }
         }

@@ -56,6 +56,8 @@ pub(crate) fn reply_frame(correlation: Correlation, reply: &PeerReply) -> Result
         PeerReply::CleanerStatus(status) => ReplyKind::CleanerStatus(wire::CleanerStatus {
             clean_below: status.clean_below.0,
             erased_below: status.erased_below.0,
+            keys_removed_below: status.keys_removed_below.0,
+            keys_erased_below: status.keys_erased_below.0,
             pass_percent: status.pass_percent,
             failure: status.failure.as_deref().map(shortened),
         }),
@@ -128,6 +130,8 @@ pub(crate) fn decode_reply(frame: &Arrived) -> Result<Result<Reply, String>, Pee
         ReplyKind::CleanerStatus(status) => PeerReply::CleanerStatus(CleanerStatus {
             clean_below: Offset(status.clean_below),
             erased_below: Offset(status.erased_below),
+            keys_removed_below: Offset(status.keys_removed_below),
+            keys_erased_below: Offset(status.keys_erased_below),
             pass_percent: status.pass_percent,
             failure: status.failure.as_deref().map(shortened),
         }),

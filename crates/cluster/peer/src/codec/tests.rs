@@ -111,6 +111,8 @@ fn replies() -> Vec<PeerReply> {
         PeerReply::CleanerStatus(CleanerStatus {
             clean_below: Offset(7),
             erased_below: Offset(3),
+            keys_removed_below: Offset(6),
+            keys_erased_below: Offset(2),
             pass_percent: 40,
             failure: Some("no space".to_owned()),
         }),

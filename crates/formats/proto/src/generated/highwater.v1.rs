@@ -1308,6 +1308,37 @@ pub mod delete_records_result {
         Error(super::ErrorDetail),
     }
 }
+/// The key to erase.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseKeyRequest {
+    /// Name of a keyed topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Expected id of the topic. Not checked if empty.
+    #[prost(string, tag = "2")]
+    pub topic_id: ::prost::alloc::string::String,
+    /// The key. Required, because an absent key differs from an empty one.
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub key: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Fails with OFFSET_MISMATCH if the key has a record at or after this offset, as a Write with per_key does. Without
+    /// it, an attempt that arrives late also erases the records that the key has got meanwhile.
+    #[prost(int64, optional, tag = "4")]
+    pub expected_offset: ::core::option::Option<i64>,
+}
+/// The erasure is committed, so a replica that is down follows it when it returns.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseKeyResponse {
+    /// Partition of the key.
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    /// Offset of the tombstone. Absent if the partition has never had the key. A replica has finished when
+    /// DescribeCompaction shows a higher keys_erased_below_offset for it.
+    #[prost(int64, optional, tag = "2")]
+    pub offset: ::core::option::Option<i64>,
+    /// Whether the key had a record since its last erasure. False also if an earlier attempt of this call has erased it.
+    #[prost(bool, tag = "3")]
+    pub had_records: bool,
+}
 /// The partition to compact.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CompactPartitionRequest {
@@ -1376,6 +1407,10 @@ pub struct ReplicaCompaction {
     /// Why the last attempt failed, or empty. The node tries again.
     #[prost(string, tag = "6")]
     pub failure: ::prost::alloc::string::String,
+    /// The keys that EraseKey has erased below this offset have no older record in any file of the node, nor among the
+    /// tiered records.
+    #[prost(int64, tag = "7")]
+    pub keys_erased_below_offset: i64,
 }
 /// Requests a description of the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2503,6 +2538,8 @@ pub mod admin_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// For operators and their tools.
+    ///
     /// Administers topics, nodes and replica placement.
     ///
     /// A change is committed when its call returns: it survives any crash, and is visible on the responding node. It
@@ -2831,6 +2868,33 @@ pub mod admin_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DeleteRecords"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Erases all records of one key from a keyed topic, and leaves a tombstone with the header highwater-erased. When the
+        /// call returns, a read of the key gets only that. The replicas and the bucket then remove the records on their own.
+        /// Repeating the call is harmless if it has an expected_offset. Needs feature level 21.
+        pub async fn erase_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EraseKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseKeyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/EraseKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AdminService", "EraseKey"));
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lets all replicas of a partition compact it now, and erase the superseded records from all their files. Does not
@@ -3440,6 +3504,16 @@ pub mod admin_service_server {
             tonic::Response<super::DeleteRecordsResponse>,
             tonic::Status,
         >;
+        /// Erases all records of one key from a keyed topic, and leaves a tombstone with the header highwater-erased. When the
+        /// call returns, a read of the key gets only that. The replicas and the bucket then remove the records on their own.
+        /// Repeating the call is harmless if it has an expected_offset. Needs feature level 21.
+        async fn erase_key(
+            &self,
+            request: tonic::Request<super::EraseKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseKeyResponse>,
+            tonic::Status,
+        >;
         /// Lets all replicas of a partition compact it now, and erase the superseded records from all their files. Does not
         /// wait for them. Fails with INVALID_REQUEST unless the topic's cleanup.policy contains compact.
         async fn compact_partition(
@@ -3611,6 +3685,8 @@ pub mod admin_service_server {
             tonic::Status,
         >;
     }
+    /// For operators and their tools.
+    ///
     /// Administers topics, nodes and replica placement.
     ///
     /// A change is committed when its call returns: it survives any crash, and is visible on the responding node. It
@@ -4096,6 +4172,51 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteRecordsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/EraseKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseKeySvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::EraseKeyRequest>
+                    for EraseKeySvc<T> {
+                        type Response = super::EraseKeyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EraseKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::erase_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseKeySvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7019,6 +7140,9 @@ pub mod log_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// For libraries that route, batch and number records themselves, such as the Rust client. Programs use RecordService,
+    /// which needs none of that.
+    ///
     /// Appends records to partitions and reads them.
     ///
     /// Requests specify a topic by name, and optionally by topic_id, a hyphenated UUID. If the topic with that name
@@ -7455,6 +7579,9 @@ pub mod log_service_server {
             tonic::Status,
         >;
     }
+    /// For libraries that route, batch and number records themselves, such as the Rust client. Programs use RecordService,
+    /// which needs none of that.
+    ///
     /// Appends records to partitions and reads them.
     ///
     /// Requests specify a topic by name, and optionally by topic_id, a hyphenated UUID. If the topic with that name
@@ -9636,6 +9763,9 @@ pub mod group_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// For libraries that manage a membership themselves, and for tools that administer groups. Programs consume with
+    /// RecordService.Poll.
+    ///
     /// Consumer groups. The members of a group share the partitions of the topics that they subscribe to. Each
     /// partition is read by one member at a time, and the cluster stores how far the group has read.
     ///
@@ -10321,6 +10451,9 @@ pub mod group_service_server {
             tonic::Status,
         >;
     }
+    /// For libraries that manage a membership themselves, and for tools that administer groups. Programs consume with
+    /// RecordService.Poll.
+    ///
     /// Consumer groups. The members of a group share the partitions of the topics that they subscribe to. Each
     /// partition is read by one member at a time, and the cluster stores how far the group has read.
     ///
@@ -11208,6 +11341,24 @@ pub struct WriteRecordRequest {
     /// The key as bytes, instead of "key".
     #[prost(bytes = "bytes", optional, tag = "7")]
     pub key_base64: ::core::option::Option<::prost::bytes::Bytes>,
+}
+/// Erases all records of one key from a keyed topic, and leaves a tombstone. When the call returns, a read of the key gets
+/// only that. The replicas and the bucket then remove the records on their own.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseRecordsRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// The key as text.
+    #[prost(string, optional, tag = "2")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
+    /// The key as bytes, instead of "key".
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub key_base64: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Erases unless the key has a record at or after this offset. Without it, an attempt that arrives late also erases
+    /// the records that the key has got meanwhile.
+    #[prost(int64, optional, tag = "4")]
+    pub expected_offset: ::core::option::Option<i64>,
 }
 /// Position of a record.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16623,6 +16774,8 @@ pub mod record_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// For programs: start here.
+    ///
     /// Writes and reads records. The node hashes keys, removes duplicates, finds leaders and keeps the leases of group
     /// members, so a generated stub is a complete client.
     ///
@@ -16888,6 +17041,8 @@ pub mod record_service_server {
             request: tonic::Request<super::CommitRequest>,
         ) -> std::result::Result<tonic::Response<super::CommitResponse>, tonic::Status>;
     }
+    /// For programs: start here.
+    ///
     /// Writes and reads records. The node hashes keys, removes duplicates, finds leaders and keeps the leases of group
     /// members, so a generated stub is a complete client.
     ///

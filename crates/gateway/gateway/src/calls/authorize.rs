@@ -63,6 +63,7 @@ authorize! {
     ListOffsetsRequest: DescribeTopic topic;
     DescribeTopicsRequest: DescribeTopic names names;
     DeleteRecordsRequest: DeleteRecords topic;
+    EraseKeyRequest: DeleteRecords topic;
     CompactPartitionRequest: DeleteRecords topic;
     DescribeCompactionRequest: DescribeTopic topic;
 

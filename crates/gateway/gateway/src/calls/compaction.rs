@@ -50,6 +50,7 @@ impl Session {
                 is_reachable,
                 clean_below_offset: status.clean_below.0,
                 erased_below_offset: status.erased_below.0,
+                keys_erased_below_offset: status.keys_erased_below.0,
                 pass_percent: status.pass_percent,
                 failure: status.failure.unwrap_or_default(),
             }

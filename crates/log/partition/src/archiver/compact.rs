@@ -1,4 +1,5 @@
-//! Compacts the objects of a partition. For the rules C3 to C5, they are one more replica, whose cleaner is the leader (B7).
+//! Compacts the objects of a partition, and erases keys from them. For the rules C3 to C6, they are one more replica, whose
+//! cleaner is the leader (B7).
 //!
 //! A pass finds the outcomes of the new transactions, maps the new keys, and then rewrites each object that loses a record.
 //! Every state in between is a valid log.
@@ -8,7 +9,7 @@ use std::sync::Arc;
 use highwater_archive::{Generation, Manifest, ManifestVersion, ObjectRecord, ObjectWriter, Owner};
 use highwater_records::{Batch, RecordsError, TransactionScan, split_compacted_batches};
 use highwater_storage::disk::blocking;
-use highwater_storage::history::{ABORTED_MAX, KeyMap};
+use highwater_storage::history::{ABORTED_MAX, KeyMap, PassMap};
 use highwater_types::Offset;
 
 use super::{Archiver, StepOutcome};
@@ -19,13 +20,13 @@ const STEP_BYTES: usize = 1 << 20;
 
 /// Decides which records a pass removes.
 struct Filter {
-    map: KeyMap,
+    map: PassMap,
     transactions: TransactionScan,
     drop_tombstones_below: Offset,
 }
 
 impl Archiver {
-    /// Runs one pass if the objects are behind the goals of compaction. `hash_key` must be random.
+    /// Runs one pass if the objects are behind the goals of compaction or of an erasure. `hash_key` must be random.
     pub async fn compact(
         &self,
         map_bytes_max: usize,
@@ -34,22 +35,29 @@ impl Archiver {
         let manifest = self.manifest();
         let goals = self.partition.compaction_goals();
         let bounds = manifest.bounds;
+        if !bounds.is_open {
+            return Ok(StepOutcome::Idle);
+        }
         // As on the nodes, the last record stays.
         let drop_tombstones_below =
             goals.drop_tombstones_below.min(bounds.clean_below).min(bounds.end.plus(-1));
         // Each pass reads all objects, so it waits for the last upload below the goal.
-        let has_new_keys = bounds.clean_below < goals.clean_below && goals.clean_below <= bounds.end;
-        let is_due =
-            bounds.is_open && (has_new_keys || manifest.has_tombstones(&(Offset::ZERO..drop_tombstones_below)));
-        if !is_due {
+        let unseen = |done: Offset, goal: Offset| {
+            (done < goal && goal <= bounds.end).then(|| done.max(bounds.first).min(goal)..goal)
+        };
+        let new_keys = unseen(bounds.clean_below, goals.clean_below);
+        let filter = if new_keys.is_some() || manifest.has_tombstones(&(Offset::ZERO..drop_tombstones_below)) {
+            let offsets = new_keys.unwrap_or(bounds.clean_below..bounds.clean_below);
+            let mut map = PassMap::Compaction(KeyMap::new(offsets, map_bytes_max, &hash_key));
+            let transactions = self.find_markers(bounds.generation, &mut map).await?;
+            Filter { map, transactions, drop_tombstones_below }
+        } else if let Some(offsets) = unseen(bounds.keys_removed_below, self.partition.erasure_goal()) {
+            let map = PassMap::of_erasers(offsets, map_bytes_max);
+            Filter { map, transactions: TransactionScan::default(), drop_tombstones_below: Offset::ZERO }
+        } else {
             return Ok(StepOutcome::Idle);
-        }
-        let end = if has_new_keys { goals.clean_below } else { bounds.clean_below };
-        let start = bounds.clean_below.max(bounds.first).min(end);
-        let mut map = KeyMap::new(start..end, map_bytes_max, &hash_key);
-        let transactions = self.find_markers(bounds.generation, &mut map).await?;
-        let filter =
-            self.map_keys(bounds.generation, Filter { map, transactions, drop_tombstones_below }).await?;
+        };
+        let filter = self.map_keys(bounds.generation, filter).await?;
         self.rewrite_objects(bounds.generation, Arc::new(filter)).await?;
         Ok(StepOutcome::Advanced)
     }
@@ -66,10 +74,13 @@ impl Archiver {
             let due = manifest
                 .objects_in(next..mapped.end)
                 .iter()
-                .find(|object| !mapped.is_empty() || object.file.has_tombstones(&droppable));
+                .find(|object| !filter.map.removes_nothing() || object.file.has_tombstones(&droppable));
             let Some(object) = due else {
                 // The bound moves last, so that an interrupted pass is repeated.
-                change.bounds.clean_below = mapped.end;
+                match filter.map {
+                    PassMap::Compaction(_) => change.bounds.clean_below = mapped.end,
+                    PassMap::Erasure(_) => change.bounds.keys_removed_below = mapped.end,
+                }
                 return self.commit(change).await;
             };
             next = object.next_offset();
@@ -108,7 +119,7 @@ impl Archiver {
     async fn find_markers(
         &self,
         generation: Generation,
-        map: &mut KeyMap,
+        map: &mut PassMap,
     ) -> Result<TransactionScan, PartitionError> {
         let mut scan = TransactionScan::default();
         let mut next = map.offsets().start;
@@ -171,7 +182,7 @@ impl Archiver {
 impl Filter {
     fn add(&mut self, batches: &[Batch]) -> Result<(), RecordsError> {
         for batch in batches.iter().filter(|batch| !self.transactions.aborted().contains(batch)) {
-            self.map.add(&batch.unpack()?.records()?);
+            self.map.add(batch)?;
         }
         Ok(())
     }
@@ -180,15 +191,15 @@ impl Filter {
         let mut writer = ObjectWriter::default();
         for batch in batches {
             let offsets = batch.base_offset()..batch.next_offset();
-            if self.transactions.aborted().contains(&batch) || self.map.supersedes_all(offsets.clone()) {
+            if self.transactions.aborted().contains(&batch) || self.map.removes_all(offsets.clone()) {
                 continue;
             }
-            let is_committed =
-                batch.is_transactional() && !batch.is_control() && offsets.end <= self.map.offsets().end;
+            let is_decided = self.map.compacts() && offsets.end <= self.map.offsets().end;
+            let is_committed = is_decided && batch.is_transactional() && !batch.is_control();
             let batch = if is_committed { batch.without_transaction() } else { batch };
             writer.append_filtered(batch, |record| {
                 let is_expired_tombstone = record.is_tombstone && record.offset < self.drop_tombstones_below;
-                !is_expired_tombstone && !self.map.supersedes(record)
+                !is_expired_tombstone && !self.map.removes(record)
             })?;
         }
         Ok(writer)

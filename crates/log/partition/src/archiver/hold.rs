@@ -93,8 +93,7 @@ impl Archiver {
         // With `durability=memory`, the log may have lost records, and given their offsets to others.
         let has_end = (start..=log.watermarks().high_watermark()).contains(&cut.end)
             && (start == cut.end || log.term_at(cut.end.plus(-1)).is_none_or(|term| term <= entry.term));
-        let has_gone_on =
-            bounds.end > cut.end || self.partition.compaction_goals().clean_below > cut.stable_end;
+        let has_gone_on = bounds.end > cut.end || self.partition.highest_goal() > cut.stable_end;
         if self.partition.inner.serving_status()?.term != self.term {
             return Err(PartitionError::NotServing);
         }

@@ -53,8 +53,10 @@ impl Partition {
             None => (cold.start, Vec::new()),
         };
         let bytes: u64 = batches.iter().map(|batch| batch.size_in_bytes() as u64).sum();
-        let log = Arc::clone(self.log());
-        match blocking(self.log().disk(), move || log.prepend(start..end, batches, source)).await {
+        let (log, keys_removed_below) = (Arc::clone(self.log()), manifest.bounds.keys_removed_below);
+        match blocking(self.log().disk(), move || log.prepend(start..end, batches, source, keys_removed_below))
+            .await
+        {
             Ok(()) => Ok(bytes),
             Err(HistoryError::Outdated | HistoryError::Incompatible) => Err(PartitionError::Overtaken),
             Err(error) => Err(PartitionError::ReturnFailed { reason: error.to_string() }),

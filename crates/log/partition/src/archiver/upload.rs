@@ -223,7 +223,7 @@ impl Archiver {
     fn wants_uploads(&self, manifest: &Manifest) -> bool {
         // Only newer records in the bucket can supersede the cold ones.
         let compacts_cold_records =
-            !manifest.bounds.cold().is_empty() && self.partition.compaction_goals().exist();
+            !manifest.bounds.cold().is_empty() && self.partition.highest_goal() > Offset::ZERO;
         self.options.is_backed_up || self.partition.config().is_tiered() || compacts_cold_records
     }
 
@@ -237,11 +237,8 @@ impl Archiver {
             return None;
         }
         let expired_end = *self.state().expired_end.lock();
-        let awaited = self
-            .partition
-            .local_retention_end()
-            .max(expired_end)
-            .max(Some(self.partition.compaction_goals().clean_below));
+        let awaited =
+            self.partition.local_retention_end().max(expired_end).max(Some(self.partition.highest_goal()));
         (awaited > Some(offsets.start) || log.bytes_in(offsets.clone()) >= self.object_bytes())
             .then_some(offsets)
     }
@@ -256,6 +253,7 @@ fn rewound(manifest: &Manifest) -> ManifestChange {
     bounds.end = end;
     bounds.first = bounds.first.min(end);
     bounds.clean_below = bounds.clean_below.min(end);
+    bounds.keys_removed_below = bounds.keys_removed_below.min(end);
     bounds.generation = bounds.generation.next();
     change
 }

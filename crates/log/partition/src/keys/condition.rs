@@ -127,6 +127,9 @@ impl Partition {
             return Ok(Some(PartitionError::OffsetMismatch { expected: since, end: log.end }));
         }
         if let Some(record) = search.first_in(since.max(log.start)..log.end).await? {
+            if since == Offset::ZERO && self.erasure().has_erasers() {
+                return self.find_record_since_erasure(search, keys).await;
+            }
             let is_held_back = record.offset >= search.stable_end;
             return Ok(Some(PartitionError::KeyChanged { since, offset: record.offset, is_held_back }));
         }
@@ -138,6 +141,23 @@ impl Partition {
                 if search.last_in(search.log.start..since).await?.is_none() {
                     return Ok(Some(PartitionError::KeyChangeUnknown { since, provable_from }));
                 }
+            }
+        }
+        Ok(None)
+    }
+
+    /// An erased key can be created anew, although its eraser stays (K6).
+    async fn find_record_since_erasure(
+        &self,
+        search: &Search<'_>,
+        keys: &[Bytes],
+    ) -> Result<Option<PartitionError>, PartitionError> {
+        for key in keys {
+            let mut of_key = Search::begin(self, [key.clone()].into())?;
+            let last = of_key.last_in(search.log.clone()).await?.map(|record| record.offset);
+            if let Some(offset) = last.filter(|_| last != of_key.newest_eraser) {
+                let is_held_back = offset >= of_key.stable_end;
+                return Ok(Some(PartitionError::KeyChanged { since: Offset::ZERO, offset, is_held_back }));
             }
         }
         Ok(None)

@@ -118,13 +118,16 @@ async fn read_once(
     let (records, reached): (Vec<_>, _) = if query.only_latest {
         (search.last_in(from..stable_end).await?.into_iter().collect(), stable_end)
     } else {
+        // The older records of an erased key are not shown while they wait for their removal (K6).
+        let pending = partition.pending_erasers();
+        let eraser = search.last_eraser_in(pending.start.max(from)..pending.end.min(stable_end)).await?;
         let budget = Budget {
             records: query.records_max,
             record_bytes: query.bytes_max,
             examined_bytes: EXAMINED_BYTES_MAX,
             until: Some(Instant::now() + PAGE_TIME),
         };
-        let found = search.forward(from..stable_end, budget).await?;
+        let found = search.forward(eraser.unwrap_or(from)..stable_end, budget).await?;
         (found.records, found.end)
     };
     // An empty page would tell the reader that its value still holds (K5).

@@ -19,6 +19,8 @@ const NEARBY_BYTES: usize = 64 << 10;
 const FORWARD_CANDIDATES_MIN: usize = 64;
 /// The most candidates that a backward search asks for at once.
 const BACKWARD_CANDIDATES_MAX: usize = 256;
+/// The records that a search for an eraser has in memory at a time.
+const SKIPPED_RECORDS_MAX: usize = 1024;
 /// The caller's deadline ends the wait for a download.
 const DOWNLOAD_WAIT: Duration = Duration::from_secs(1);
 
@@ -34,6 +36,8 @@ pub(super) struct Search<'a> {
     /// The last stable offset. From there on, the search also finds the records of open and aborted transactions.
     pub(super) stable_end: Offset,
     pub(super) examined_bytes: usize,
+    /// Among the records of the keys that the search has read so far.
+    pub(super) newest_eraser: Option<Offset>,
 }
 
 /// When a forward search ends early.
@@ -69,12 +73,13 @@ impl<'a> Search<'a> {
             log: watermarks.log_start()..watermarks.high_watermark(),
             stable_end: partition.stable_within(watermarks).offset(),
             examined_bytes: 0,
+            newest_eraser: None,
         })
     }
 
     /// Returns whether records may have left the log during the search in a way that its result does not show (K4).
     pub(super) fn is_overtaken(&self) -> bool {
-        self.partition.compaction_goals().clean_below > self.stable_end
+        self.partition.highest_goal() > self.stable_end
     }
 
     /// Returns whether retention has caused an error, so that a new search would not meet it.
@@ -85,6 +90,23 @@ impl<'a> Search<'a> {
     pub(super) async fn first_in(&mut self, offsets: Range<Offset>) -> Result<Option<Record>, PartitionError> {
         let budget = Budget { records: 1, record_bytes: usize::MAX, examined_bytes: usize::MAX, until: None };
         Ok(self.forward(offsets, budget).await?.records.pop())
+    }
+
+    pub(super) async fn last_eraser_in(
+        &mut self,
+        mut offsets: Range<Offset>,
+    ) -> Result<Option<Offset>, PartitionError> {
+        let budget = Budget {
+            records: SKIPPED_RECORDS_MAX,
+            record_bytes: NEARBY_BYTES,
+            examined_bytes: usize::MAX,
+            until: None,
+        };
+        self.newest_eraser = None;
+        while !offsets.is_empty() {
+            offsets.start = self.forward(offsets.clone(), budget).await?.end;
+        }
+        Ok(self.newest_eraser)
     }
 
     pub(super) async fn forward(
@@ -184,17 +206,20 @@ impl<'a> Search<'a> {
         let (offsets, keys) = (from..fetched.next_offset.min(end), Arc::clone(&self.keys));
         *candidates = &candidates[candidates.partition_point(|offset| *offset < offsets.end)..];
         self.examined_bytes += fetched.size_bytes();
-        let collect = move |batch: &Batch, found: &mut Vec<Record>| {
+        let collect = move |batch: &Batch, found: &mut Vec<(Record, bool)>| {
             let unpacked = batch.unpack()?;
             for record in unpacked.records()? {
                 let has_key = |key| keys.binary_search_by(|wanted| wanted[..].cmp(key)).is_ok();
                 if offsets.contains(&record.offset) && record.key.is_some_and(has_key) {
-                    found.push(unpacked.copy(&record)?);
+                    found.push((unpacked.copy(&record)?, batch.is_eraser()));
                 }
             }
             Ok(())
         };
-        self.partition.decode_batches(fetched.batches, collect).await
+        let found = self.partition.decode_batches(fetched.batches, collect).await?;
+        let eraser = found.iter().rfind(|(_, is_eraser)| *is_eraser).map(|(record, _)| record.offset);
+        self.newest_eraser = self.newest_eraser.max(eraser);
+        Ok(found.into_iter().map(|(record, _)| record).collect())
     }
 }
 

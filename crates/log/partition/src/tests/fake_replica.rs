@@ -317,6 +317,10 @@ impl Replica for FakeReplica {
         Watermarks::new(state.log_start, high_watermark, high_watermark)
     }
 
+    fn keys_removed_below(&self) -> Offset {
+        Offset::ZERO
+    }
+
     fn clean_below(&self) -> Offset {
         Offset::ZERO
     }

@@ -170,6 +170,7 @@ impl HistoryCopy {
         let clean_below = self.cleanliness.clean_below.min(contents.end);
         contents.cleanliness = Cleanliness { clean_below, ..self.cleanliness };
         contents.erased_below = contents.erased_below.min(clean_below);
+        contents.repeat_erasure_from(self.offsets.start);
     }
 }
 

@@ -35,6 +35,10 @@ pub struct HistoryManifest {
     erased_below: i64,
     #[prost(float, optional, tag = "6")]
     freed_share: Option<f32>,
+    #[prost(int64, tag = "7")]
+    keys_removed_below: i64,
+    #[prost(int64, tag = "8")]
+    keys_erased_below: i64,
 }
 
 /// Describes the batches of a history file, or of an object in a bucket.
@@ -155,6 +159,8 @@ impl HistoryManifest {
             clean_below: contents.cleanliness.clean_below.0,
             tombstones_from: contents.cleanliness.tombstones_from.0,
             erased_below: contents.erased_below.0,
+            keys_removed_below: contents.keys_removed_below.0,
+            keys_erased_below: contents.keys_erased_below.0,
             freed_share: contents.freed_share,
         }
     }
@@ -169,6 +175,8 @@ impl HistoryManifest {
                 tombstones_from: Offset(self.tombstones_from),
             },
             erased_below: Offset(self.erased_below),
+            keys_removed_below: Offset(self.keys_removed_below),
+            keys_erased_below: Offset(self.keys_erased_below),
             freed_share: self.freed_share,
         }
     }

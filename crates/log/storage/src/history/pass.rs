@@ -1,10 +1,10 @@
-//! One pass of compaction over a replica, in steps that the caller throttles.
+//! One pass of compaction or erasure over a replica, in steps that the caller throttles.
 //!
 //! 1. Map the keys of the records that no pass has seen. If the map fills up, the pass ends there, and the next one continues.
 //! 2. Rewrite history files and segments from oldest to newest. Each new file takes effect on its own.
-//! 3. Raise `clean_below`.
+//! 3. Raise `clean_below`, or `keys_removed_below`.
 //!
-//! At the first transactional batch, the pass reads ahead for the markers. It removes aborted batches, and turns committed ones
+//! At the first transactional batch, a compaction reads ahead for the markers. It removes aborted batches, and turns committed ones
 //! into ordinary ones. A marker then goes like a tombstone.
 //!
 //! A pass may be dropped at any step. It only removes superseded records, and tombstones whose values an earlier pass has
@@ -20,6 +20,7 @@ use highwater_types::{Offset, mutant};
 
 use super::HistoryError;
 use super::key_map::KeyMap;
+use super::pass_map::PassMap;
 use super::writer::Writer;
 use crate::RaftLog;
 use crate::segment::{SegmentError, SegmentInfo};
@@ -36,6 +37,9 @@ pub struct PassPlan {
     pub clean_below: Offset,
     /// The tombstones below this offset have been readable for long enough.
     pub drop_tombstones_below: Offset,
+    /// The erasers below this offset cancel older records. At most the last stable offset. Compaction comes first, because
+    /// it may have removed an eraser from the records that this replica has copied.
+    pub remove_keys_below: Offset,
     /// Whether small files are merged. Retention deletes whole files, so it would never reach one that gets new records.
     pub merges_files: bool,
     /// Memory for keys, of which each takes 19 bytes.
@@ -106,7 +110,7 @@ struct Input {
 
 /// Decides which records survive the pass.
 struct Filter {
-    map: KeyMap,
+    map: PassMap,
     log_start: Offset,
     drop_tombstones_below: Offset,
 }
@@ -115,13 +119,21 @@ impl Filter {
     fn keeps(&self, record: &EncodedRecord<'_>) -> bool {
         let is_early = mutant!(TombstonesDroppedEarly) && record.offset.next() < self.map.offsets().end;
         let is_due = record.is_tombstone && (record.offset < self.drop_tombstones_below || is_early);
-        record.offset >= self.log_start && !is_due && !self.map.supersedes(record)
+        record.offset >= self.log_start && !is_due && !self.map.removes(record)
     }
 }
 
 impl PassPlan {
     /// Returns whether a pass would advance or drop a tombstone.
     pub fn is_due(&self, log: &RaftLog) -> bool {
+        self.is_compaction_due(log) || self.is_erasure_due(log)
+    }
+
+    fn is_erasure_due(&self, log: &RaftLog) -> bool {
+        log.history().keys_removed_below() < self.remove_keys_below
+    }
+
+    fn is_compaction_due(&self, log: &RaftLog) -> bool {
         let history = log.history();
         let clean_below = history.cleanliness().clean_below;
         clean_below < self.clean_below || history.has_tombstones(Offset::ZERO..self.droppable(log, clean_below))
@@ -143,10 +155,20 @@ impl Pass {
         let (version, contents) = log.history().current();
         let high_watermark = log.watermarks().high_watermark();
         let log_start = log.needed_from();
-        let clean_below = contents.cleanliness.clean_below;
-        let end = plan.clean_below.min(high_watermark).max(clean_below);
+        let unseen = |done: Offset, goal: Offset| {
+            let end = goal.min(high_watermark).max(done);
+            done.max(log_start).min(end)..end
+        };
+        let (map, drop_tombstones_below) = if plan.is_erasure_due(&log) && !plan.is_compaction_due(&log) {
+            let offsets = unseen(contents.keys_removed_below, plan.remove_keys_below);
+            (PassMap::of_erasers(offsets, plan.map_bytes_max), Offset::ZERO)
+        } else {
+            let clean_below = contents.cleanliness.clean_below;
+            let keys = KeyMap::new(unseen(clean_below, plan.clean_below), plan.map_bytes_max, &plan.hash_key);
+            (PassMap::Compaction(keys), plan.droppable(&log, clean_below))
+        };
+        let end = map.offsets().end;
         let segments = seal_segments_below(&log, end)?;
-        let drop_tombstones_below = plan.droppable(&log, clean_below);
         let files = contents.files.iter().map(|file| Input {
             base: file.offsets().start,
             offsets: file.offsets(),
@@ -160,7 +182,6 @@ impl Pass {
             is_stale: true,
         });
         let inputs: VecDeque<Input> = files.chain(new).collect();
-        let map = KeyMap::new(clean_below.max(log_start).min(end)..end, plan.map_bytes_max, &plan.hash_key);
         Ok(Self {
             version,
             merges_files: plan.merges_files,
@@ -223,7 +244,7 @@ impl Pass {
     /// Breaks if the phase has changed, so that the next step reads from another offset.
     fn handle(&mut self, batch: Batch) -> Result<ControlFlow<()>, HistoryError> {
         match self.phase {
-            Phase::Map if has_transactional_records(&batch) && self.transactions.is_none() => {
+            Phase::Map if self.needs_outcome(&batch) && self.transactions.is_none() => {
                 self.phase = Phase::FindMarkers(batch.base_offset());
                 self.unread = batch.base_offset()..self.log.watermarks().high_watermark();
                 return Ok(ControlFlow::Break(()));
@@ -244,7 +265,7 @@ impl Pass {
     fn map_keys(&mut self, batch: &Batch) -> Result<(), HistoryError> {
         batch.verify()?;
         if !self.is_aborted(batch) {
-            self.filter.map.add(&batch.unpack()?.records()?);
+            self.filter.map.add(batch)?;
         }
         self.dirty_bytes += batch.size_in_bytes() as u64;
         self.unread.end = self.filter.map.offsets().end;
@@ -283,7 +304,7 @@ impl Pass {
         }
         self.rewritten.end = offsets.end;
         self.freed_bytes += batch.size_in_bytes() as i64;
-        if !self.is_aborted(&batch) && !self.filter.map.supersedes_all(offsets) {
+        if !self.is_aborted(&batch) && !self.filter.map.removes_all(offsets) {
             if self.is_decided(&batch) {
                 batch.verify()?;
                 batch = batch.without_transaction();
@@ -303,7 +324,12 @@ impl Pass {
     /// Returns whether the batch belongs to a transaction whose outcome the pass knows.
     fn is_decided(&self, batch: &Batch) -> bool {
         let is_mapped = batch.next_offset() <= self.filter.map.offsets().end;
-        self.is_aborted(batch) || (has_transactional_records(batch) && is_mapped)
+        self.is_aborted(batch) || (self.needs_outcome(batch) && is_mapped)
+    }
+
+    /// A marker is transactional too, but its records are not a producer's.
+    fn needs_outcome(&self, batch: &Batch) -> bool {
+        self.filter.map.compacts() && batch.is_transactional() && !batch.is_control()
     }
 
     fn rewrite_file_from(&mut self, start: Offset) {
@@ -348,7 +374,7 @@ impl Pass {
             Some(_) if is_merged || input.is_stale => Phase::RewriteFile,
             Some(_) => Phase::Check(start),
         };
-        if matches!(self.phase, Phase::Check(_)) && mapped.is_empty() {
+        if matches!(self.phase, Phase::Check(_)) && self.filter.map.removes_nothing() {
             self.unread.start = self.unread.end;
         }
         Ok(())
@@ -373,15 +399,19 @@ impl Pass {
 
     fn finish(&mut self) -> Result<(), HistoryError> {
         self.commit()?;
-        let clean_below = self.filter.map.offsets().end;
+        let reached = self.filter.map.offsets().end;
         let log_start = self.log.needed_from();
         let freed_share =
             (self.dirty_bytes > 0).then(|| self.freed_bytes.max(0) as f32 / self.dirty_bytes as f32);
         self.log.history().change(self.version, |contents| {
             // The end moves only if retention has deleted the segments.
-            contents.end = contents.end.max(clean_below.min(log_start));
-            contents.cleanliness.clean_below = clean_below.min(contents.end);
-            contents.freed_share = freed_share.or(contents.freed_share);
+            contents.end = contents.end.max(reached.min(log_start));
+            if self.filter.map.compacts() {
+                contents.cleanliness.clean_below = reached.min(contents.end);
+                contents.freed_share = freed_share.or(contents.freed_share);
+            } else {
+                contents.keys_removed_below = reached.min(contents.end);
+            }
         })?;
         self.step.is_last = true;
         Ok(())
@@ -402,9 +432,4 @@ fn seal_segments_below(log: &RaftLog, end: Offset) -> Result<Vec<SegmentInfo>, H
         return Err(SegmentError::io("begin a segment in", directory, ErrorKind::StorageFull.into()).into());
     }
     Ok(reached().collect())
-}
-
-/// A marker is transactional too, but its records are not a producer's.
-fn has_transactional_records(batch: &Batch) -> bool {
-    batch.is_transactional() && !batch.is_control()
 }

@@ -11,7 +11,8 @@ use crate::RaftLog;
 
 impl RaftLog {
     /// Adds the records within `offsets`, which end at the log start. `batches` must have all that compaction has left, as
-    /// `source` describes. The next checkpoint makes this durable. Blocks on disk I/O.
+    /// `source` describes. The erasers below `keys_removed_below` have taken effect on them. The next checkpoint makes this
+    /// durable. Blocks on disk I/O.
     ///
     /// # Errors
     /// Changes nothing if the disk fails, the log has changed meanwhile, or the records do not fit the history (C4).
@@ -20,6 +21,7 @@ impl RaftLog {
         offsets: Range<Offset>,
         batches: Vec<Batch>,
         source: Cleanliness,
+        keys_removed_below: Offset,
     ) -> Result<(), HistoryError> {
         let (version, kept) = self.history().current();
         // The log has no record below its start, so it is clean up to there.
@@ -47,6 +49,7 @@ impl RaftLog {
                 contents.replace(Offset::ZERO..end, file.iter().cloned().collect());
                 contents.cleanliness = Cleanliness { clean_below, tombstones_from };
                 contents.erased_below = contents.erased_below.min(clean_below);
+                contents.repeat_erasure_from(keys_removed_below);
             })
         })
     }

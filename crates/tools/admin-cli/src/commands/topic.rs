@@ -46,7 +46,7 @@ pub enum TopicCommand {
     },
     /// Compact a topic now, and erase superseded and deleted values from all files
     Compact(compact::CompactArgs),
-    /// Erase keys from all partitions and files of a compacted topic, and name the copies that remain
+    /// Erase keys from all files of a keyed or compacted topic, and name the copies that remain
     Erase(erase::EraseArgs),
     /// Permanently delete the oldest records
     DeleteRecords(delete_records::DeleteRecordsArgs),
@@ -88,6 +88,10 @@ fn pending_note(partitions: u32) -> String {
 
 fn is_keyed(topic: &v1::TopicDescription) -> bool {
     topic.configs.iter().any(|config| config.name == KEYED.name && config.value == "true")
+}
+
+fn is_compacted(topic: &v1::TopicDescription) -> bool {
+    topic.configs.iter().any(|config| config.name == "cleanup.policy" && config.value.contains("compact"))
 }
 
 fn warn_of_expiring_keys(configs: &[(String, String)]) {

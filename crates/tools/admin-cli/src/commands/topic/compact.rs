@@ -60,10 +60,11 @@ pub(super) async fn run(args: CompactArgs, client: &Client, format: OutputFormat
     }
 }
 
-/// A compaction that the leaders of all partitions have ordered.
+/// A compaction or an erasure that the leaders of some partitions have ordered.
 pub(super) struct Compaction {
     name: String,
     goals: Vec<(PartitionIndex, Offset)>,
+    erased_below: fn(&v1::ReplicaCompaction) -> i64,
     /// How many offsets of the described topic it does not reach.
     pub(super) protected_records: u64,
 }
@@ -83,19 +84,24 @@ impl Compaction {
             protected_records += u64::try_from(end - below.0).unwrap_or(0);
             goals.push((index, below));
         }
-        Ok(Self { name, goals, protected_records })
+        Ok(Self { name, goals, erased_below: |replica| replica.erased_below_offset, protected_records })
+    }
+
+    /// Stands for the erasure of keys from a keyed topic. `goals` has the offsets after their tombstones.
+    pub(super) fn of_erased_keys(name: &str, goals: Vec<(PartitionIndex, Offset)>) -> Self {
+        let erased_below = |replica: &v1::ReplicaCompaction| replica.keys_erased_below_offset;
+        Self { name: name.to_owned(), goals, erased_below, protected_records: 0 }
     }
 
     /// Waits for the reachable replicas, and returns the nodes of the others.
     pub(super) async fn until_erased(&self, admin: &Admin, wait: &Wait) -> Result<BTreeSet<u64>, CliError> {
-        let Self { name, goals, .. } = self;
+        let Self { name, goals, erased_below, .. } = self;
         let (mut done, mut absent) = (0_usize, BTreeSet::new());
         let poll = async || {
             while let Some(&(index, below)) = goals.get(done) {
                 let replicas = admin.describe_compaction(name, index).await?.replicas;
-                if let Some(busy) = replicas
-                    .iter()
-                    .find(|replica| replica.is_reachable && replica.erased_below_offset < below.0)
+                if let Some(busy) =
+                    replicas.iter().find(|replica| replica.is_reachable && erased_below(replica) < below.0)
                 {
                     let state = activity(busy, below.0);
                     return Ok(PollResult::Pending(format!(
@@ -121,6 +127,6 @@ fn activity(replica: &v1::ReplicaCompaction, below: i64) -> String {
         1.. => format!("node {node_id} is at {pass_percent}% of its pass"),
         0 if !failure.is_empty() => format!("node {node_id} has failed, and will try again: {failure}"),
         0 if replica.clean_below_offset >= below => format!("node {node_id} erases its old files"),
-        0 => format!("node {node_id} has not begun"),
+        0 => format!("waiting for node {node_id}"),
     }
 }

@@ -64,10 +64,9 @@ struct Compaction {
 impl Compaction {
     /// Returns `None` unless the topic is compacted.
     async fn of(topic: &v1::TopicDescription, client: &Client) -> Option<Result<Self, ClientError>> {
-        topic
-            .configs
-            .iter()
-            .find(|config| config.name == "cleanup.policy" && config.value.contains("compact"))?;
+        if !super::is_compacted(topic) {
+            return None;
+        }
         let mut sum = Self { dirty_bytes: 0, reclaimable_bytes: Some(0), failures: Vec::new() };
         for index in topic.partitions.iter().map(|partition| PartitionIndex(partition.partition)) {
             let one = match client.admin().describe_compaction(&topic.name, index).await {

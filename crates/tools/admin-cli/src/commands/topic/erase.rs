@@ -1,22 +1,28 @@
 //! `highwater topic erase`: deletes keys in whichever partitions they are, and erases their values from the disks.
 //!
-//! Aborted records need no tombstone, because compaction removes all of them.
+//! A compacted topic gets tombstones, and is compacted. Aborted records need no tombstone, because that removes all of
+//! them. Any other keyed topic loses only the records of these keys.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use futures_util::{StreamExt as _, stream};
 use highwater_cli::args::OutputFormat;
 use highwater_cli::commands::delete_keys::{KeyArgs, Keys, delete_keys};
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{counted, print_json, print_text, say};
-use highwater_client::{Admin, Client, Offset, PartitionIndex, v1};
+use highwater_client::{Admin, Client, ClientError, Offset, PartitionIndex, v1};
 use serde_json::json;
 
 use super::compact::Compaction;
-use super::is_keyed;
 use super::remaining_copies::{self, RemainingCopy};
+use super::{is_compacted, is_keyed};
 use crate::wait::{PollResult, Wait};
+
+/// Enough for the tombstones of a long list to share rounds of replication.
+const CONCURRENT_KEYS: usize = 32;
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
@@ -24,7 +30,7 @@ use crate::wait::{PollResult, Wait};
     "highwater topic erase users --file keys.txt              # each line is a key",
 ))]
 pub struct EraseArgs {
-    /// Name of a compacted topic
+    /// Name of a keyed or compacted topic
     name: String,
     #[command(flatten)]
     keys: KeyArgs,
@@ -33,29 +39,31 @@ pub struct EraseArgs {
     timeout: Option<Duration>,
 }
 
+/// What a command has set off.
+struct Erasure {
+    /// The number of keys that had a value.
+    found: usize,
+    compaction: Compaction,
+    copies: Vec<RemainingCopy>,
+}
+
 pub(super) async fn run(args: EraseArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let (admin, name) = (client.admin(), &args.name);
     let keys = args.keys.read()?;
     let hint = "run the command again with the same keys".to_owned();
     let wait = Wait::within(args.timeout, format!("the keys are not erased from {name}"), hint);
-    wait.call(async { check_settings(&admin.describe_topic(name, false).await?) }).await?;
-
-    let mut found = Keys::new();
-    for partition in describe_when_stable(&admin, name, &wait).await?.partitions {
-        let (index, end) = (PartitionIndex(partition.partition), high_watermark(&partition));
-        found.extend(wait.call(delete_keys(client, name, index, end, &keys)).await?);
-    }
-    // A transaction that has begun meanwhile would keep compaction from reaching the tombstones.
-    let topic = describe_when_stable(&admin, name, &wait).await?;
-    let mut copies = wait
-        .until(async || Ok(PollResult::Done(remaining_copies::below_log_start(&admin, &topic).await?)))
-        .await?;
-    let compaction = Compaction::start(&admin, &topic, &wait).await?;
+    let topic = wait.call(async { Ok(admin.describe_topic(name, false).await?) }).await?;
+    let Erasure { found, compaction, mut copies } = if is_keyed(&topic) && !is_compacted(&topic) {
+        erase_histories(client, name, &keys, &wait).await?
+    } else {
+        check_settings(&topic)?;
+        erase_by_compaction(client, name, &keys, &wait).await?
+    };
     let absent = compaction.until_erased(&admin, &wait).await?;
     copies.extend(RemainingCopy::protected(compaction.protected_records));
     copies.extend(wait.call(async { Ok(remaining_copies::elsewhere(&admin, &topic, &absent).await) }).await?);
 
-    if let missing @ 1.. = keys.len() - found.len() {
+    if let missing @ 1.. = keys.len() - found {
         say(&format!(
             "note: {} had no current value: deleted before, never committed, or spelled differently",
             counted(missing as u64, "key")
@@ -66,26 +74,68 @@ pub(super) async fn run(args: EraseArgs, client: &Client, format: OutputFormat) 
         OutputFormat::Json => print_json(&json!({
             "name": name,
             "keys": keys.len(),
-            "found_keys": found.len(),
+            "found_keys": found,
             "remaining_copies": copies,
         })),
         OutputFormat::Table => {
-            print_text(&format!("erased the values of {} from {name}\n", counted(found.len() as u64, "key")))
+            print_text(&format!("erased the values of {} from {name}\n", counted(found as u64, "key")))
         }
     }
+}
+
+async fn erase_histories(client: &Client, name: &str, keys: &Keys, wait: &Wait) -> Result<Erasure, CliError> {
+    let topic = &wait.until(async || Ok(PollResult::Done(client.keyed_topic(name).await?))).await?;
+    let (mut left, mut found, mut goals) = (keys.clone(), 0, BTreeMap::new());
+    let erase_rest = async || {
+        let calls = stream::iter(left.clone()).map(|key| async move { (topic.erase(&key).await, key) });
+        let mut calls = calls.buffer_unordered(CONCURRENT_KEYS);
+        while let Some((erased, key)) = calls.next().await {
+            let erased = match erased {
+                Err(error @ ClientError::HeldBack { .. }) => return Ok(PollResult::Pending(error.to_string())),
+                erased => erased?,
+            };
+            left.remove(&key);
+            found += usize::from(erased.had_records);
+            if let Some(offset) = erased.offset {
+                let goal: &mut Offset = goals.entry(erased.partition).or_default();
+                *goal = offset.next().max(*goal);
+            }
+        }
+        Ok(PollResult::Done(()))
+    };
+    wait.until(erase_rest).await?;
+    // The replicas begin once the transactions before the tombstones have ended.
+    describe_when_stable(&client.admin(), name, wait).await?;
+    let compaction = Compaction::of_erased_keys(name, goals.into_iter().collect());
+    Ok(Erasure { found, compaction, copies: Vec::new() })
+}
+
+async fn erase_by_compaction(
+    client: &Client,
+    name: &str,
+    keys: &Keys,
+    wait: &Wait,
+) -> Result<Erasure, CliError> {
+    let (admin, mut found) = (client.admin(), Keys::new());
+    for partition in describe_when_stable(&admin, name, wait).await?.partitions {
+        let (index, end) = (PartitionIndex(partition.partition), high_watermark(&partition));
+        found.extend(wait.call(delete_keys(client, name, index, end, keys)).await?);
+    }
+    // A transaction that has begun meanwhile would keep compaction from reaching the tombstones.
+    let topic = describe_when_stable(&admin, name, wait).await?;
+    let copies = wait
+        .until(async || Ok(PollResult::Done(remaining_copies::below_log_start(&admin, &topic).await?)))
+        .await?;
+    Ok(Erasure { found: found.len(), compaction: Compaction::start(&admin, &topic, wait).await?, copies })
 }
 
 /// Refuses before the first tombstone is written, if compaction would leave the values readable.
 fn check_settings(topic: &v1::TopicDescription) -> Result<(), CliError> {
     for config in &topic.configs {
         let reason = match config.name.as_str() {
-            "cleanup.policy" if !config.value.contains("compact") && is_keyed(topic) => {
-                "keys can be erased only by compaction, which on this keyed topic would also shorten the history of every \
-                 other key to its newest record; nothing was changed"
-            }
             "cleanup.policy" if !config.value.contains("compact") => {
-                "keys can be erased only if the topic's cleanup.policy contains 'compact'; for other topics, see \
-                 `highwater topic delete-records`"
+                "keys can be erased only if the topic is keyed, or its cleanup.policy contains 'compact'; for other topics, \
+                 see `highwater topic delete-records`"
             }
             "min.compaction.lag.ms" if config.value != "0" => {
                 "the topic's min.compaction.lag.ms would keep the values, so nothing was changed; set it to 0 with \

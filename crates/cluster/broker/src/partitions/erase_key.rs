@@ -1,0 +1,68 @@
+//! Erases a key from a partition that this node leads.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_controller::FeatureLevel;
+use highwater_node_runtime::cluster::find_topic;
+use highwater_node_runtime::error::BrokerError;
+use highwater_node_runtime::request::TopicRef;
+use highwater_partition::ErasedKey;
+use highwater_records::partition_for_key;
+use highwater_types::limits::ADMIN_TIMEOUT_MS;
+use highwater_types::{ErrorCode, Offset, PartitionIndex};
+use tokio::time::Instant;
+
+use super::Partitions;
+
+impl Partitions {
+    /// Returns the partition that has the records of a key.
+    ///
+    /// # Errors
+    /// Returns an error unless the topic exists and is keyed.
+    pub fn home_of_key(&self, topic: &TopicRef, key: &[u8]) -> Result<PartitionIndex, BrokerError> {
+        let image = self.cluster.image();
+        let topic = find_topic(&image, topic)?;
+        if !topic.config.is_keyed {
+            return Err(BrokerError::invalid_request(format!(
+                "topic '{}' is not keyed, so a key has no history to erase; if the topic is compacted, use `highwater \
+                 topic erase`",
+                topic.name
+            )));
+        }
+        Ok(partition_for_key(key, topic.partition_count()))
+    }
+
+    /// See [`highwater_partition::Partition::erase_key`].
+    ///
+    /// # Errors
+    /// Also returns an error while the cluster has nodes of a version that cannot erase a key.
+    pub async fn erase_key(
+        &self,
+        topic: &TopicRef,
+        index: PartitionIndex,
+        key: Bytes,
+        since: Option<Offset>,
+    ) -> Result<ErasedKey, BrokerError> {
+        self.check_erasure()?;
+        let route = self.route(topic, index)?;
+        let deadline = Instant::now() + Duration::from_millis(ADMIN_TIMEOUT_MS);
+        route.partition.erase_key(key, since, deadline).await.map_err(|error| self.explain(&error, &route))
+    }
+
+    /// Checks that all nodes can erase a key.
+    ///
+    /// # Errors
+    /// Returns `UNSUPPORTED` otherwise.
+    pub fn check_erasure(&self) -> Result<(), BrokerError> {
+        let level = FeatureLevel::KEY_ERASURE;
+        if self.cluster.image().has_level(level) {
+            return Ok(());
+        }
+        let message = format!(
+            "a key can be erased once the cluster has feature level {level}: upgrade all nodes to version 0.6, and do \
+             not hold the level"
+        );
+        Err(BrokerError::new(ErrorCode::Unsupported, message))
+    }
+}
