@@ -1,6 +1,7 @@
 //! Clients that read, watch and write single keys of a keyed topic, while it is compacted, cut, tiered and restored,
-//! and loses its index files. A [`KeyHistory`] for each partition checks all answers at the end.
+//! erases other keys, and loses its index files. A [`KeyHistory`] for each partition checks all answers at the end.
 
+mod erasure;
 mod index_faults;
 mod reader;
 mod restore;
@@ -100,6 +101,7 @@ pub(super) async fn run(stub: &Stub<'_>) -> Result<(), Problem> {
         Box::pin(writer::duel(keys)),
         Box::pin(writer::fill(keys)),
         Box::pin(keys.administer()),
+        Box::pin(erasure::run(keys)),
         Box::pin(index_faults::inject(stub)),
         Box::pin(restore::check_copy(keys)),
     )?;

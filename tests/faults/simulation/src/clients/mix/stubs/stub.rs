@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use highwater_checker::Violation;
+use highwater_client::v1::admin_service_client::AdminServiceClient;
 use highwater_client::v1::record_service_client::RecordServiceClient;
 use highwater_client::v1::schema_service_client::SchemaServiceClient;
 use highwater_client::v1::transaction_service_client::TransactionServiceClient;
@@ -96,6 +97,8 @@ macro_rules! methods {
 }
 
 methods! {
+    AdminServiceClient::erase_key(EraseKeyRequest) -> EraseKeyResponse;
+    AdminServiceClient::describe_compaction(DescribeCompactionRequest) -> DescribeCompactionResponse;
     RecordServiceClient::init_writer(InitWriterRequest) -> InitWriterResponse;
     RecordServiceClient::write(WriteRequest) -> WriteResponse;
     RecordServiceClient::read(ReadRequest) -> ReadResponse;
