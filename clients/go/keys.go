@@ -42,7 +42,7 @@ func (h History) Value() []byte {
 	return h.Records[len(h.Records)-1].Value
 }
 
-// History returns all records of a key in a keyed topic.
+// History returns the records of a key in a keyed topic, since its last erasure.
 func (c *Client) History(ctx context.Context, topic, key string) (History, error) {
 	return c.Refresh(ctx, History{Topic: topic, Key: key})
 }
@@ -63,10 +63,15 @@ func (c *Client) Refresh(ctx context.Context, history History) (History, error) 
 		if err != nil {
 			return History{}, err
 		}
-		if history.onlyLatest && len(response.Records) > 0 {
-			history.Records = nil
+		for _, record := range recordsOf(response.Records) {
+			if history.onlyLatest || record.IsErasure() {
+				history.Records = nil
+			}
+			if !record.IsErasure() {
+				history.Records = append(history.Records, record)
+			}
 		}
-		history.Records, history.cursor = append(history.Records, recordsOf(response.Records)...), response.Cursor
+		history.cursor = response.Cursor
 		// There is only the key's partition.
 		for _, offset := range response.NextOffsets {
 			history.NextOffset = offset
@@ -117,6 +122,27 @@ func (c *Client) Append(ctx context.Context, ifUnchanged History, records ...New
 		c.appendTokens.forget(topic)
 	}
 	return Written{}, err
+}
+
+// Erase erases all records of a key in a keyed topic. Its history is then empty, and watchers get a tombstone. The
+// replicas and the bucket remove the records in the background. It returns [ErrKeyChanged] if the key keeps changing.
+func (c *Client) Erase(ctx context.Context, topic, key string) error {
+	service := pb.NewAdminServiceClient(c.nodes.within(c.nodes.timeout))
+	for deadline := time.Now().Add(c.nodes.timeout); ; {
+		latest, err := c.Latest(ctx, topic, key)
+		if err != nil {
+			return err
+		}
+		// With a condition, an attempt that a paused node delivers late erases no newer record.
+		request := &pb.EraseKeyRequest{Topic: topic, Key: []byte(key), ExpectedOffset: &latest.NextOffset}
+		_, err = service.EraseKey(ctx, request)
+		if errors.Is(err, ErrUnsupported) {
+			return newError(ErrUnsupported, "erasing a key needs version 0.6 and its feature level on all nodes")
+		}
+		if !errors.Is(err, ErrKeyChanged) || time.Now().After(deadline) {
+			return err
+		}
+	}
 }
 
 // WatchOptions are for [Client.Watch].

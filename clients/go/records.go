@@ -53,6 +53,11 @@ type Record struct {
 	Timestamp time.Time
 }
 
+// IsErasure returns whether this tombstone says that the older records of its key were erased.
+func (r Record) IsErasure() bool {
+	return r.Value == nil && slices.ContainsFunc(r.Headers, func(h Header) bool { return h.Name == "highwater-erased" })
+}
+
 // TraceContext adds the writer's span of OpenTelemetry to a context, as the parent for a new span.
 func (r Record) TraceContext(ctx context.Context) context.Context {
 	return traceContext(ctx, r.Headers)

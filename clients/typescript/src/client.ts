@@ -1,7 +1,7 @@
 // The calls that a program makes, with their options and defaults. The other files have the rules.
 
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import { AlreadyExists, KeyChanged, NotFound } from "./errors.js";
+import { AlreadyExists, KeyChanged, NotFound, Unsupported } from "./errors.js";
 import { Member, type ConsumeOptions, type Consumer } from "./member.js";
 import { Nodes, type Method } from "./nodes.js";
 import { Profile } from "./profile.js";
@@ -183,7 +183,7 @@ export class Client extends Writes {
         return reading.pages(this.#nodes, topic, options);
     }
 
-    /** Returns all records of a key in a keyed topic. With `since`, only the later ones are read and added. */
+    /** Returns the records of a key in a keyed topic, since its last erasure. With `since`, reads only newer ones. */
     async history(topic: string, key: Data, { since, signal }: Abortable & { since?: History } = {}): Promise<History> {
         if (since) checkKey(since, topic, key);
         return reading.history(this.#nodes, topic, encoded(key), { since, signal });
@@ -221,6 +221,29 @@ export class Client extends Writes {
             if (error instanceof KeyChanged) tokens.push(token);
             if (error instanceof NotFound) tokens.length = 0;
             throw error;
+        }
+    }
+
+    /**
+     * Erases all records of a key in a keyed topic. Its history is then empty, and watchers get a tombstone.
+     *
+     * The replicas and the bucket remove the records in the background. Throws `KeyChanged` if the key keeps changing.
+     */
+    async erase(topic: string, key: Data, { signal }: Abortable = {}): Promise<void> {
+        const deadline = performance.now() + this.#nodes.timeoutMs;
+        for (;;) {
+            // With a condition, an attempt that a paused node delivers late erases no newer record.
+            const latest = await this.latest(topic, key, { signal });
+            const request = { topic, key: latest.key, expectedOffset: latest.nextOffset };
+            try {
+                await this.#nodes.call(AdminService.method.eraseKey, request, { signal });
+                return;
+            } catch (error) {
+                if (error instanceof Unsupported) {
+                    throw new Unsupported("erasing a key needs version 0.6 and its feature level on all nodes", error.code);
+                }
+                if (!(error instanceof KeyChanged) || performance.now() > deadline) throw error;
+            }
         }
     }
 

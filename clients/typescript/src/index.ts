@@ -26,7 +26,7 @@ export {
 export type { ConsumeOptions, Consumer } from "./member.js";
 export type { Method } from "./nodes.js";
 export type { History, Page, ReadOptions } from "./reading.js";
-export { textHeaders } from "./records.js";
+export { isErasure, textHeaders } from "./records.js";
 export type { Data, Headers, NewHeaders, RecordOptions, Start, StoredRecord, Written } from "./records.js";
 export type { Stoppable } from "./stop.js";
 export * as v1 from "./v1.js";

@@ -4,7 +4,7 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 import { Connections, MESSAGE_BYTES_MAX } from "./connections.js";
 import { fromDetail, Unavailable, Unsupported } from "./errors.js";
 import type { Attempts, Nodes } from "./nodes.js";
-import { recordsOf, startPosition, type Start, type StoredRecord } from "./records.js";
+import { isErasure, recordsOf, startPosition, type Start, type StoredRecord } from "./records.js";
 import { RecordService, type ReadRequestSchema, type ReadResponse } from "./v1.js";
 import { onAbort, shareEventLoop, type Abortable } from "./waiting.js";
 
@@ -93,7 +93,10 @@ export async function history(
     const deadline = performance.now() + nodes.timeoutMs;
     for (;;) {
         const response = await nextPage(nodes, request, { signal });
-        found.push(...recordsOf(response.records));
+        for (const record of recordsOf(response.records)) {
+            if (isErasure(record)) found.length = 0;
+            else found.push(record);
+        }
         // Acknowledged records behind an open transaction belong to the history too.
         if (response.isAtEnd && !response.heldBack) {
             const [nextOffset] = Object.values(response.nextOffsets);

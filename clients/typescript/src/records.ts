@@ -42,6 +42,11 @@ export interface StoredRecord extends Written {
     timestampMs: number | null;
 }
 
+/** Returns whether a tombstone says that the older records of its key were erased. */
+export function isErasure(record: StoredRecord): boolean {
+    return record.value === null && record.headers.some(([name]) => name === "highwater-erased");
+}
+
 let tracing: typeof import("@opentelemetry/api") | undefined;
 
 /** A program that lacks the optional package has no traces to pass on. @internal */

@@ -113,3 +113,7 @@ def test_a_node_of_version_0_5_serves_a_service_and_is_named_for_what_it_lacks(t
             wait_for("no record is skipped", lambda: {*done, *second.lines("processed")} == set(service.sent))
             is_repeated = bool(set(done) & set(second.terminate().lines("processed")))
             assert not is_repeated or "before version 0.6" in first.log(), client
+            cluster.run("topic create", keyed := f"{client}.keyed", "--config=keyed=true")
+            eraser = drive(cluster, client, "count", keyed)
+            eraser.feed([("ada", "erase")])
+            assert "version 0.6" in eraser.error()[1], client

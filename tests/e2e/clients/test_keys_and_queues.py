@@ -22,6 +22,13 @@ def test_of_rivals_for_a_key_each_sees_what_the_others_have_written(cluster, cli
     assert cluster.records(name) == expected
 
 
+def test_an_erased_key_has_an_empty_history_and_the_others_keep_theirs(cluster, client, name, drive):
+    cluster.run("topic create", name, "--config=keyed=true")
+    counter = drive(cluster, client, "count", name)
+    counter.feed([("ada", "-"), ("bob", "-"), ("ada", "-"), ("ada", "erase"), ("bob", "-"), ("ada", "-")])
+    assert [" ".join(line) for line in counter.finish().lines("counted")] == ["ada 0", "bob 0", "ada 1", "ada 0", "bob 1", "ada 1"]
+
+
 def test_watching_hundreds_of_keys_misses_none_and_holds_up_no_write(cluster, client, name, drive):
     cluster.run("topic create", name, "--partitions=2", "--config=keyed=true")
     cluster.run("produce", name, "--key-separator= ", input="".join(f"{key} {value}\n" for value in "ab" for key in range(WATCHED_KEYS)))

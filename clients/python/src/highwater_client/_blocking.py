@@ -170,6 +170,7 @@ class Client(_Wrapper):
     history = _blocking(aio.Client.history)
     latest = _blocking(aio.Client.latest)
     append = _blocking(aio.Client.append)
+    erase = _blocking(aio.Client.erase)
     watch = _iterating(aio.Client.watch)
     put = _blocking(aio.Client.put)
     worker = _wrapping(aio.Client.worker, Worker)

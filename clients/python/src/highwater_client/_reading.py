@@ -38,7 +38,11 @@ async def history(nodes: Nodes, request: v1.ReadRequest, earlier: list[Record]) 
     records, deadline = list(earlier), monotonic() + nodes.timeout
     while True:
         response = await _next_page(nodes, request, None)
-        records += records_of(response.records)
+        for record in records_of(response.records):
+            if record.is_erasure:
+                records.clear()
+            else:
+                records.append(record)
         if response.is_at_end and not response.held_back:
             [end] = response.next_offsets.values()
             if request.only_latest:

@@ -43,6 +43,11 @@ class Record:
     headers: list[tuple[str, bytes | None]]
     timestamp_ms: int | None
 
+    @property
+    def is_erasure(self) -> bool:
+        """Whether this tombstone says that the older records of its key were erased."""
+        return self.value is None and any(name == "highwater-erased" for name, _ in self.headers)
+
     def trace_context(self) -> Context:
         """Returns the writer's OpenTelemetry context, as the parent for a span."""
         return _trace_context(self.headers)

@@ -13,13 +13,14 @@ import os
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
+from time import monotonic
 from typing import Any, Self, TypeVar
 
 import grpc
 from google.protobuf.message import Message as Request
 
 from . import _reading, v1
-from ._errors import AlreadyExists, HighwaterError, KeyChanged, NotFound
+from ._errors import AlreadyExists, HighwaterError, KeyChanged, NotFound, Unsupported
 from ._member import POLL_WAIT_MS, Member
 from ._nodes import MESSAGE_BYTES_MAX, Nodes
 from ._profile import Profile
@@ -182,7 +183,7 @@ class Client(_Writes):
         return _reading.pages(self._nodes, request, follow)
 
     async def history(self, topic: str, key: Data, *, since: History | None = None) -> History:
-        """Returns all records of a key in a keyed topic. With `since`, only those after that history are read and added."""
+        """Returns the records of a key in a keyed topic, since its last erasure. With `since`, only newer ones are read and added."""
         request = _reading.key_request(topic, encoded(key), only_latest=False)
         if since:
             _check_key(since, topic, key)
@@ -214,6 +215,24 @@ class Client(_Writes):
             raise
         tokens.append(response.token)
         return Written(response.partitions[-1], response.offsets[-1])
+
+    async def erase(self, topic: str, key: Data) -> None:
+        """Erases all records of a key in a keyed topic. Its history is then empty, and watchers get a tombstone.
+
+        The replicas and the bucket remove the records in the background. Raises `KeyChanged` if the key keeps changing.
+        """
+        deadline = monotonic() + self._nodes.timeout
+        while True:
+            # With a condition, an attempt that a paused node delivers late erases no newer record.
+            request = v1.EraseKeyRequest(topic=topic, key=encoded(key), expected_offset=(await self.latest(topic, key)).next_offset)
+            try:
+                await self._nodes.call(request)
+                return
+            except KeyChanged:
+                if monotonic() > deadline:
+                    raise
+            except Unsupported as error:
+                raise Unsupported("erasing a key needs version 0.6 and its feature level on all nodes", error.code) from error
 
     async def watch(self, topic: str, keys: Iterable[Data], *, history: bool = False) -> AsyncGenerator[Record, None]:
         """Returns the newest record of each key, and then its newest whenever it changes. With `history`, returns every record."""

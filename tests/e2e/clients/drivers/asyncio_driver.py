@@ -75,7 +75,9 @@ async def copy(log: Client, source: str, target: str, group: str) -> None:
 
 
 async def count(log: Client, topic: str) -> None:
-    async for key, _ in lines():
+    async for key, value in lines():
+        if value == "erase":
+            await log.erase(topic, key)
         history = None
         while True:
             history = await log.history(topic, key, since=history)

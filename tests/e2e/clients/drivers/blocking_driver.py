@@ -68,7 +68,9 @@ def copy(log: Client, source: str, target: str, group: str) -> None:
 
 
 def count(log: Client, topic: str) -> None:
-    for key, _ in LINES:
+    for key, value in LINES:
+        if value == "erase":
+            log.erase(topic, key)
         history = None
         while True:
             history = log.history(topic, key, since=history)

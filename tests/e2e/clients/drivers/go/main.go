@@ -151,7 +151,12 @@ func copyPages(ctx context.Context, log *highwater.Client, arguments []string) e
 }
 
 func count(ctx context.Context, log *highwater.Client, arguments []string) error {
-	for key := range lines() {
+	for key, value := range lines() {
+		if value == "erase" {
+			if err := log.Erase(ctx, arguments[0], key); err != nil {
+				return err
+			}
+		}
 		history, err := log.History(ctx, arguments[0], key)
 		for err == nil {
 			_, err = log.Append(ctx, history, recordOf(key, strconv.Itoa(len(history.Records))))

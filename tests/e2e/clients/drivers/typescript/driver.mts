@@ -85,7 +85,8 @@ const roles: Record<string, (...words: string[]) => Promise<void>> = {
     },
 
     async count(topic) {
-        for await (const [key] of lines()) {
+        for await (const [key, value] of lines()) {
+            if (value === "erase") await log.erase(topic, key);
             for (let history: highwater.History | undefined; ;) {
                 history = await log.history(topic, key, { since: history });
                 try {

@@ -185,7 +185,10 @@ async fn copy(client: &Client, from: &str, to: &str, group: &str) -> Outcome {
 
 async fn count(client: &Client, topic: &str) -> Outcome {
     let (topic, mut lines) = (client.keyed_topic(topic).await?, input());
-    while let Some((key, _)) = lines.recv().await {
+    while let Some((key, value)) = lines.recv().await {
+        if value == "erase" {
+            topic.erase(&key).await?;
+        }
         let count = loop {
             let history = topic.history(&key).await?;
             let count = history.records.len().to_string();
