@@ -225,7 +225,7 @@ def test_a_wrong_address_or_key_is_named_at_the_start(s3, start):
 def test_an_erased_key_leaves_the_bucket_and_the_other_keys_are_restored_whole(directory, start, is_tiered):
     nodes = start(*[directory.url] * 3)
     nodes.run(f"topic create t --config keyed=true {TIERED if is_tiered else ''}")
-    nodes.run("cluster set backup.retention.ms=1000" + ("" if is_tiered else " backup.enable=true backup.interval.ms=1000"))
+    nodes.run("cluster set backup.interval.ms=1000" + ("" if is_tiered else " backup.enable=true backup.retention.ms=1000"))
     events = [("ada", "a secret") if number % 10 == 0 else (str(number % 7), value) for number, value in enumerate(values(0, 1000))]
     nodes.run("produce t -K :", input="".join(f"{key}:{value}\n" for key, value in events))
     wait_until_cold(nodes) if is_tiered else nodes.run("backup create")
@@ -238,6 +238,7 @@ def test_an_erased_key_leaves_the_bucket_and_the_other_keys_are_restored_whole(d
     left = [value for key, value in events if key != "ada"] + [""]
     assert read(nodes, "t") == read_with_kafka(nodes, "t") == left
     wait_for("the key has left the bucket", lambda: not is_in_bucket())
+    nodes.run("cluster set backup.enable=true backup.retention.ms=3600000")
     nodes.run("backup create")
     nodes.run("topic restore t --as copy")
     assert read(nodes, "copy") == left

@@ -191,8 +191,11 @@ fn in_restore_points(
             .saturating_add(retention_ms.min(PACK_REUSE_MS_MAX));
         let until = TimestampMs(now.0.saturating_add_unsigned(kept_ms));
         copies.push(RemainingCopy::dated(Kind::Bucket, place, until));
-    } else if !own.is_empty() || backup.cold_bytes > 0 {
+    } else if !own.is_empty() {
         copies.push(RemainingCopy::new(Kind::Bucket, place, "they expire after backup.retention.ms"));
+    } else if backup.cold_bytes > 0 {
+        let place = format!("the replaced objects of tiered topics in {}", backup.bucket);
+        copies.push(RemainingCopy::new(Kind::Bucket, place, "backup.interval.ms has passed twice"));
     }
     for cluster in foreign
         .into_iter()
