@@ -32,7 +32,13 @@ impl Batch {
 impl<B: BatchBytes> Batch<B> {
     /// Returns whether the batch has the mark of [`Batch::of_eraser`].
     pub fn is_eraser(&self) -> bool {
-        self.header.producer_epoch == ERASER_EPOCH && self.header.producer_id == ProducerId::NONE
+        self.header.is_eraser()
+    }
+}
+
+impl BatchHeader {
+    pub(crate) fn is_eraser(&self) -> bool {
+        self.producer_epoch == ERASER_EPOCH && self.producer_id == ProducerId::NONE
     }
 }
 

@@ -24,6 +24,8 @@ pub struct EncodedRecord<'a> {
     /// Whether the record has a key and no value, which deletes the key. A marker counts too: like a tombstone, it must
     /// outlive the records that it cancels on every replica.
     pub is_tombstone: bool,
+    /// See [`Batch::is_eraser`].
+    pub is_eraser: bool,
     timestamp: TimestampMs,
     index: usize,
     encoded: &'a [u8],
@@ -58,6 +60,7 @@ impl UnpackedBatch {
                 offset,
                 key: raw.key.filter(|_| !is_marker),
                 is_tombstone,
+                is_eraser: self.header.is_eraser(),
                 timestamp: raw.timestamp,
                 index,
                 encoded,

@@ -237,16 +237,26 @@ async fn aborted_records_of_the_key_are_erased_too_and_those_of_other_keys_stay_
 }
 
 #[tokio::test]
-async fn a_topic_that_is_compacted_after_an_erasure_loses_all_superseded_records() {
+async fn a_topic_that_is_compacted_after_an_erasure_loses_all_superseded_records_and_keeps_the_eraser_like_a_tombstone()
+ {
     let scene = Scene::new(1).await;
     let eraser = scene.topic().await.erase("ada").await.unwrap().offset.unwrap();
     scene.until_erased(eraser).await;
+    scene
+        .topic()
+        .await
+        .write_if_unchanged(Offset::ZERO, [ProducerRecord::key_value("ada", "new")])
+        .await
+        .unwrap();
+    scene.set("delete.retention.ms", "3600000").await;
     scene.set("cleanup.policy", "compact").await;
-    eventually("each key has one record", async || {
+    eventually("each key has one value", async || {
         let _ = scene.client().admin().compact_partition(TOPIC, PartitionIndex(0)).await;
-        scene.stored_keys().await == ["bob", "eve", "ada"]
+        scene.stored_keys().await == ["bob", "eve", "ada", "ada"]
     })
     .await;
+    scene.set("delete.retention.ms", "0").await;
+    eventually("the eraser is dropped", async || scene.stored_keys().await == ["bob", "eve", "ada"]).await;
 }
 
 #[tokio::test]

@@ -190,11 +190,10 @@ impl Filter {
     fn rewrite(&self, batches: Vec<Batch>) -> Result<ObjectWriter, RecordsError> {
         let mut writer = ObjectWriter::default();
         for batch in batches {
-            let offsets = batch.base_offset()..batch.next_offset();
-            if self.transactions.aborted().contains(&batch) || self.map.removes_all(offsets.clone()) {
+            if self.transactions.aborted().contains(&batch) || self.map.removes_all(&batch) {
                 continue;
             }
-            let is_decided = self.map.compacts() && offsets.end <= self.map.offsets().end;
+            let is_decided = self.map.compacts() && batch.next_offset() <= self.map.offsets().end;
             let is_committed = is_decided && batch.is_transactional() && !batch.is_control();
             let batch = if is_committed { batch.without_transaction() } else { batch };
             writer.append_filtered(batch, |record| {

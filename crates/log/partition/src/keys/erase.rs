@@ -53,8 +53,7 @@ impl Partition {
     ) -> Result<ErasedKey, PartitionError> {
         let key_hashes = Box::new([murmur2(&key)]);
         self.keyed()?.home.check(&*key_hashes)?;
-        let found = timeout_at(deadline, self.last_stored(&key)).await;
-        let (last, is_eraser) = found.unwrap_or(Err(PartitionError::KeySearchTooLong))?;
+        let (last, is_eraser) = self.last_stored(&key, deadline).await?;
         // Deleted records can still be in a file or an object, and only an eraser removes them from there.
         let may_have_lost_it = self.log_start() > Offset::ZERO || self.compaction_goals().exist();
         if is_eraser || (last.is_none() && !may_have_lost_it) {
@@ -64,14 +63,18 @@ impl Partition {
         let checked = CheckedBatch { batch: batch.clone(), key_hashes };
         let append =
             NewAppend::of_batch(&self.inner, checked, FirstSequence::OfWriter, None, &self.config(), deadline)?;
+        let sent = WriterBatch { batch, condition: None, deadline };
         let appended = match since {
-            Some(since) => {
-                self.append_if_unchanged(append, &WriterBatch { batch, condition: None, deadline }, since)
-                    .await?
-            }
-            None => append.wait_and_queue().await?.outcome().await?,
+            Some(since) => self.append_if_unchanged(append, &sent, since).await,
+            None => append.wait_and_queue().await?.outcome().await,
         };
-        Ok(ErasedKey { eraser: Some(appended.base_offset), had_records: last.is_some() })
+        // An earlier attempt may have been in flight during the first search.
+        if matches!(appended, Err(PartitionError::KeyChanged { .. }))
+            && let (eraser, true) = self.last_stored(&key, deadline).await?
+        {
+            return Ok(ErasedKey { eraser, had_records: false });
+        }
+        Ok(ErasedKey { eraser: Some(appended?.base_offset), had_records: last.is_some() })
     }
 
     /// Commits the next goal of an erasure, if this node leads and one is due. Returns whether it has committed anything.
@@ -107,11 +110,16 @@ impl Partition {
     }
 
     /// Returns the offset of the key's last record, whatever its transaction, and whether it is an eraser.
-    async fn last_stored(&self, key: &Bytes) -> Result<(Option<Offset>, bool), PartitionError> {
+    async fn last_stored(
+        &self,
+        key: &Bytes,
+        deadline: Instant,
+    ) -> Result<(Option<Offset>, bool), PartitionError> {
         loop {
             let mut search = Search::begin(self, [key.clone()].into())?;
             search.stable_end = Offset::ZERO;
-            match search.last_in(search.log.clone()).await {
+            let found = timeout_at(deadline, search.last_in(search.log.clone())).await;
+            match found.unwrap_or(Err(PartitionError::KeySearchTooLong)) {
                 Err(_) if search.has_lost_start() => {}
                 found => {
                     let last = found?.map(|record| record.offset);

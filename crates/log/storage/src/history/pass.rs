@@ -37,8 +37,8 @@ pub struct PassPlan {
     pub clean_below: Offset,
     /// The tombstones below this offset have been readable for long enough.
     pub drop_tombstones_below: Offset,
-    /// The erasers below this offset cancel older records. At most the last stable offset. Compaction comes first, because
-    /// it may have removed an eraser from the records that this replica has copied.
+    /// The erasers below this offset cancel older records. At most the last stable offset. A pass that has to
+    /// compact leaves them to the next one.
     pub remove_keys_below: Offset,
     /// Whether small files are merged. Retention deletes whole files, so it would never reach one that gets new records.
     pub merges_files: bool,
@@ -304,7 +304,7 @@ impl Pass {
         }
         self.rewritten.end = offsets.end;
         self.freed_bytes += batch.size_in_bytes() as i64;
-        if !self.is_aborted(&batch) && !self.filter.map.removes_all(offsets) {
+        if !self.is_aborted(&batch) && !self.filter.map.removes_all(&batch) {
             if self.is_decided(&batch) {
                 batch.verify()?;
                 batch = batch.without_transaction();

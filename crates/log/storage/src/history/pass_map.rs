@@ -76,19 +76,21 @@ impl PassMap {
         }
     }
 
-    /// Returns whether a newer record in the map cancels this one.
+    /// Returns whether a newer record in the map cancels this one. Compaction spares an eraser until it drops it as a
+    /// tombstone, because the bucket or another replica may still have the records that it hides (C6).
     pub fn removes(&self, record: &EncodedRecord<'_>) -> bool {
         match self {
-            Self::Compaction(keys) => keys.supersedes(record),
+            Self::Compaction(keys) => !record.is_eraser && keys.supersedes(record),
             Self::Erasure(erasers) => {
                 record.key.and_then(|key| erasers.newest.get(key)).is_some_and(|eraser| record.offset < *eraser)
             }
         }
     }
 
-    /// Returns whether a batch with these offsets can be dropped without a look at its records.
-    pub fn removes_all(&self, offsets: Range<Offset>) -> bool {
-        matches!(self, Self::Compaction(keys) if keys.supersedes_all(offsets))
+    /// Returns whether a batch can be dropped without a look at its records.
+    pub fn removes_all(&self, batch: &Batch) -> bool {
+        let offsets = batch.base_offset()..batch.next_offset();
+        !batch.is_eraser() && matches!(self, Self::Compaction(keys) if keys.supersedes_all(offsets))
     }
 }
 
