@@ -240,7 +240,10 @@ export class Client extends Writes {
                 return;
             } catch (error) {
                 if (error instanceof Unsupported) {
-                    throw new Unsupported("erasing a key needs version 0.6 and its feature level on all nodes", error.code);
+                    throw new Unsupported(
+                        "erasing a key needs version 0.6 and its feature level on all nodes",
+                        error.code,
+                    );
                 }
                 if (!(error instanceof KeyChanged) || performance.now() > deadline) throw error;
             }
