@@ -175,3 +175,44 @@ def test_a_program_that_ends_stores_what_it_has_sent_although_a_thread_still_rea
         {ending}
     """)
     assert node.records(name) == [("", "last words")]
+
+
+def test_closing_from_another_thread_ends_each_loop_at_once(node):
+    node.run("topic create closed --config=keyed=true")
+    assert run(node, python(), """
+        import contextlib, threading
+        sys.setswitchinterval(1e-5)
+        def loop(number):
+            log = highwater.connect()
+            threading.Timer(0.5 + number / 50, log.close).start()
+            with contextlib.suppress(highwater.Closed):
+                list(log.watch("closed", ["ada"]) if number == 0 else log.consume("closed", group=f"closed-{number}"))
+        threads = [threading.Thread(target=loop, args=[number], daemon=True) for number in range(40)]
+        [thread.start() for thread in threads]
+        # An idle watcher's call lasts 15 seconds.
+        deadline = time.monotonic() + 12
+        [thread.join(deadline - time.monotonic()) for thread in threads]
+        print([number for number, thread in enumerate(threads) if thread.is_alive()], flush=True)
+        os._exit(0)
+    """) == ["[]"]
+
+
+def test_a_forked_child_connects_or_is_told_at_once_why_it_cannot(node):
+    refused, connected = run(node, python(), """
+        import signal
+        # gRPC logs a line of its own at such a fork.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), 2)
+        def connect_in_child():
+            if os.fork() == 0:
+                signal.alarm(20)
+                try:
+                    print(type(highwater.connect()).__name__, flush=True)
+                except RuntimeError as error:
+                    print(error, flush=True)
+                os._exit(0)
+            os.wait()
+        with highwater.connect():
+            connect_in_child()
+        connect_in_child()
+    """)
+    assert "close it before the fork" in refused and connected == "Client"

@@ -26,6 +26,8 @@ class _Thread:
         self._loop = asyncio.new_event_loop()
         self._process = os.getpid()
         self._is_closed = False
+        # No work may arrive after the loop's last task. A signal handler can close the client while its thread has this.
+        self._submitting = threading.RLock()
         self._thread = threading.Thread(target=self._run, name="highwater-client", daemon=True)
         self._thread.start()
 
@@ -37,12 +39,14 @@ class _Thread:
         return not self._is_closed and os.getpid() == self._process
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
-        if not self.is_usable() or threading.current_thread() is self._thread:
+        if os.getpid() != self._process or threading.current_thread() is self._thread:
             work.close()
+            raise RuntimeError("a client works neither in its own on_error nor in a child process: connect only after the fork")
+        with self._submitting:
             if self._is_closed:
+                work.close()
                 raise Closed("the client is closed")
-            raise RuntimeError("a client works neither in its own on_error nor after a fork: connect in the child process")
-        future = asyncio.run_coroutine_threadsafe(work, self._loop)
+            future = asyncio.run_coroutine_threadsafe(work, self._loop)
         try:
             return future.result()
         finally:
@@ -63,10 +67,13 @@ class _Thread:
             # The calls of other threads fail by themselves now that the client is closed, and must get their errors.
             while others := asyncio.all_tasks() - {asyncio.current_task()}:
                 await asyncio.wait(others)
-            self._loop.stop()
+            # A task that has just ended passes its result on in the next round.
+            self._loop.call_soon(self._loop.stop)
 
-        self._is_closed = True
-        asyncio.run_coroutine_threadsafe(finish(), self._loop)
+        with self._submitting:
+            if not self._is_closed:
+                self._is_closed = True
+                asyncio.run_coroutine_threadsafe(finish(), self._loop)
 
 
 async def _awaited(work: Any) -> Any:

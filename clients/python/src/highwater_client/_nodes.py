@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+import os
 import random
 from contextlib import suppress
 from time import monotonic
 from typing import Any
+from weakref import WeakSet
 
 import grpc
 from google.protobuf.descriptor import MethodDescriptor
@@ -72,10 +74,20 @@ class Connections:
 
 
 class Nodes:
+    # The process of each open client.
+    _processes: dict[Nodes, int] = {}
+
     def __init__(self, profile: Profile, timeout: float) -> None:
+        if set(self._processes.copy().values()) - {os.getpid()}:
+            # gRPC's threads do not survive a fork, so it would hang or crash.
+            raise RuntimeError(
+                "the parent process had an open client when it forked: close it before the fork, connect only in the "
+                "children, or use multiprocessing's start method 'spawn'"
+            )
         self.profile = profile
         self.timeout = timeout
         self._connections = Connections(profile)
+        self._other_connections: WeakSet[Connections] = WeakSet()
         self._learned: list[str] = []
         self._cluster_id = ""
         self._current = profile.servers[0]
@@ -86,6 +98,7 @@ class Nodes:
         self._is_closed = False
 
     async def open(self, timeout: float, discovers: bool) -> None:
+        self._processes[self] = os.getpid()
         cluster = await self.call(v1.DescribeClusterRequest(), timeout=timeout)
         if discovers:
             self._learn(cluster)
@@ -95,7 +108,14 @@ class Nodes:
         self._is_closed = True
         if self._discovery:
             self._discovery.cancel()
-        await self._connections.close()
+        for connections in [self._connections, *self._other_connections]:
+            await connections.close()
+        self._processes.pop(self, None)
+
+    def other_connections(self) -> Connections:
+        """Returns connections for waiting calls. They are closed with the client at the latest."""
+        self._other_connections.add(connections := Connections(self.profile))
+        return connections
 
     async def call(
         self, request: Message, *, timeout: float | None = None, attempt: float = ATTEMPT_SECONDS, over: Connections | None = None

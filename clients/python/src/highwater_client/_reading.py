@@ -68,7 +68,7 @@ async def watch(nodes: Nodes, requests: list[v1.ReadRequest]) -> AsyncGenerator[
             await changes.put(error)
 
     # Waiting calls have connections of their own, so that they never hold up a write.
-    connections = [Connections(nodes.profile) for _ in requests[::_KEYS_PER_CONNECTION]]
+    connections = [nodes.other_connections() for _ in requests[::_KEYS_PER_CONNECTION]]
     tasks = [asyncio.create_task(follow(each, connections[place // _KEYS_PER_CONNECTION])) for place, each in enumerate(requests)]
     try:
         while tasks:
