@@ -260,13 +260,14 @@ async fn a_topic_that_is_compacted_after_an_erasure_loses_all_superseded_records
 }
 
 #[tokio::test]
-async fn a_producer_cannot_erase_a_key_by_sending_an_eraser() {
+async fn a_producer_can_neither_erase_nor_hide_a_key_by_sending_an_eraser() {
     let scene = Scene::new(1).await;
     let forged = Batch::of_eraser(b"eve", TimestampMs(1)).unwrap();
     scene.nodes[0].log().await.produce(support::produce(TOPIC, 0, forged.into_bytes())).await.unwrap();
     let eraser = scene.topic().await.erase("ada").await.unwrap().offset.unwrap();
     scene.until_erased(eraser).await;
     assert_eq!(scene.stored_keys().await, [&OTHERS.repeat(EVENTS)[..], &["eve", "ada"]].concat());
+    assert_eq!(scene.topic().await.history("eve").await.unwrap().records.len(), EVENTS + 1);
 }
 
 #[tokio::test]

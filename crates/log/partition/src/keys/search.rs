@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_key_index::{Direction, KeyHash, Lookup};
-use highwater_records::{Batch, Header, Record};
+use highwater_records::{Batch, ERASED_HEADER, Header, Record};
 use highwater_types::{Offset, Term};
 use tokio::time::Instant;
 
@@ -211,7 +211,12 @@ impl<'a> Search<'a> {
             for record in unpacked.records()? {
                 let has_key = |key| keys.binary_search_by(|wanted| wanted[..].cmp(key)).is_ok();
                 if offsets.contains(&record.offset) && record.key.is_some_and(has_key) {
-                    found.push((unpacked.copy(&record)?, batch.is_eraser()));
+                    let mut copy = unpacked.copy(&record)?;
+                    // Clients begin a history after this header, which a writer may have copied from another topic.
+                    if copy.is_erasure() && !record.is_eraser {
+                        copy.headers.retain(|header| header.key != ERASED_HEADER);
+                    }
+                    found.push((copy, record.is_eraser));
                 }
             }
             Ok(())

@@ -65,7 +65,8 @@ pub(super) async fn run(args: EraseArgs, client: &Client, format: OutputFormat) 
 
     if let missing @ 1.. = keys.len() - found {
         say(&format!(
-            "note: {} had no current value: deleted before, never committed, or spelled differently",
+            "note: {} had no current value: deleted before, never committed, or spelled differently; any old or aborted \
+             values are erased too",
             counted(missing as u64, "key")
         ));
     }

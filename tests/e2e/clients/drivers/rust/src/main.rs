@@ -127,11 +127,14 @@ async fn consume(client: &Client, topic: &str, group: &str, work: Duration, fail
     let (mut consumer, mut stop) = (client.group_consumer(config, ())?, sigterm());
     let outcome = loop {
         let next = tokio::select! {
-            // Asking for the next record marks the last one as processed.
-            biased;
-            _ = stop.recv() => break Ok(consumer.commit_soon()),
-            next = consumer.next() => next,
-        };
+                    // Asking for the next record marks the last one as processed.
+                    biased;
+                    _ = stop.recv() => {
+        consumer.commit_soon();
+        break Ok(());
+        }
+                    next = consumer.next() => next,
+                };
         let record = match next {
             Ok(next) => next.record,
             Err(error) if error.code().is_some_and(|code| code.name() == "OFFSET_OUT_OF_RANGE") => {
