@@ -90,7 +90,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts the metadata Raft group. See [`metadata_group::start`] for the group's state on return.
+    /// Starts the metadata Raft group. See `metadata_group::start` for the group's state on return.
     pub async fn start(
         options: &BrokerOptions,
         known: KnownNodes,

@@ -8,7 +8,7 @@
 //! - Data is removed only if a committed tombstone's grace period has passed, or if a committed reassignment
 //!   has moved the replica to another node (R10), or if a quarantined replica is rebuilt from the others. If a
 //!   partition is merely missing from the metadata, its data is kept.
-//! - A task claims a replica before it starts or retires it, so the two never happen concurrently ([`slot`]).
+//! - A task claims a replica before it starts or retires it, so the two never happen concurrently (`slot`).
 
 mod continue_from_survivor;
 mod damage;

@@ -2,21 +2,21 @@
 //!
 //! | Task | Responsibility |
 //! | --- | --- |
-//! | [`connect_to_nodes`] | connections to other nodes |
-//! | [`find_nodes`] | new addresses of unreachable nodes |
-//! | [`supervise_metadata`] | voters and feature level, on the metadata leader; uses [`drain_nodes`] and [`delete_exclusive_queues`] |
-//! | [`reconcile_replicas`] | replicas running on this node |
-//! | [`supervise_partitions`] | members of the Raft groups led by this node |
-//! | [`balance_leaders`] | leadership transfers to other nodes |
-//! | [`wake_readers`] | long polls on leaders that have lost their quorum |
-//! | [`periodic_maintenance`] | retention and data removal; uses [`move_log_starts`], [`remove_deleted_topics`], [`remove_replicas`] and [`erase_journal`] |
-//! | [`schedule_compaction`], [`cleaner`] | log compaction |
-//! | [`index_keys`] | the index of keyed partitions |
-//! | [`watch_disk`] | a full disk, and the space that is reserved for it |
-//! | [`watch_machine`] | stalls of the workers, and the log lines about a disk, clock or link that half works |
-//! | [`checkpoints`] | checkpoint scheduling |
-//! | [`allow_journal_formats`] | the journal's format, which follows the feature level |
-//! | [`repair_corrupt_segments`], [`scrub`] | detection and repair of corrupt segments |
+//! | `connect_to_nodes` | connections to other nodes |
+//! | `find_nodes` | new addresses of unreachable nodes |
+//! | `supervise_metadata` | voters and feature level, on the metadata leader; uses `drain_nodes` and `delete_exclusive_queues` |
+//! | `reconcile_replicas` | replicas running on this node |
+//! | `supervise_partitions` | members of the Raft groups led by this node |
+//! | `balance_leaders` | leadership transfers to other nodes |
+//! | `wake_readers` | long polls on leaders that have lost their quorum |
+//! | `periodic_maintenance` | retention and data removal; uses `move_log_starts`, `remove_deleted_topics`, `remove_replicas` and `erase_journal` |
+//! | `schedule_compaction`, `cleaner` | log compaction |
+//! | `index_keys` | the index of keyed partitions |
+//! | `watch_disk` | a full disk, and the space that is reserved for it |
+//! | `watch_machine` | stalls of the workers, and the log lines about a disk, clock or link that half works |
+//! | `checkpoints` | checkpoint scheduling |
+//! | `allow_journal_formats` | the journal's format, which follows the feature level |
+//! | `repair_corrupt_segments`, [`scrub`] | detection and repair of corrupt segments |
 //!
 //! Each task owns only the components it needs. Tasks never call each other. They communicate through the
 //! metadata and the state of the replicas.

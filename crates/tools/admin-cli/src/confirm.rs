@@ -29,7 +29,7 @@ pub(crate) fn confirm(what: &str, yes: bool) -> Result<(), CliError> {
 /// accident.
 ///
 /// # Errors
-/// Returns the same errors as [`confirm`].
+/// Returns an error if the user types something else, or if stdin is not a terminal.
 pub fn confirm_by_word(what: &str, word: &str, yes: bool) -> Result<(), CliError> {
     if yes || ask(what, &format!("Type \"{word}\" to continue: "))? == word {
         return Ok(());
