@@ -216,3 +216,16 @@ def test_a_forked_child_connects_or_is_told_at_once_why_it_cannot(node):
         connect_in_child()
     """)
     assert "close it before the fork" in refused and connected == "Client"
+
+
+def test_a_field_of_the_wrong_type_fails_only_its_own_record(node):
+    node.run("topic create typed --partitions=1")
+    assert run(node, python(), """
+        async def main():
+            async with highwater.aio.connect() as log:
+                for values in [["wrong"], ["first", "wrong", "last"]]:
+                    calls = [log.write("typed", value, timestamp_ms="now" if value == "wrong" else None) for value in values]
+                    print(*[getattr(it, "offset", type(it).__name__) for it in await asyncio.gather(*calls, return_exceptions=True)])
+        asyncio.run(main())
+    """) == ["TypeError", "0 TypeError 1"]
+    assert node.run("consume typed --from=earliest --until-end").split() == ["first", "last"]

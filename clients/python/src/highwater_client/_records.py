@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from . import v1
 
@@ -22,6 +22,8 @@ except ImportError:
 Data = bytes | str
 Headers = Mapping[str, Data | None] | Iterable[tuple[str, Data | None]]
 Start = Literal["earliest", "latest"] | int | datetime
+# The fields of a `v1.NewRecord`, and their size. A message is several times cheaper to build within its request.
+NewRecord = tuple[dict[str, Any], int]
 
 
 class Written(NamedTuple):
@@ -100,18 +102,24 @@ def encoded(data: Data) -> bytes:
 def new_record(
     value: Data | None, key: Data | None = None, headers: Headers | None = None,
     partition: int | None = None, timestamp_ms: int | None = None,
-) -> v1.NewRecord:
-    record = v1.NewRecord(value=value.encode() if isinstance(value, str) else value)
+) -> NewRecord:
     # Each argument of a message's constructor costs time, even if it is None.
+    fields: dict[str, Any] = {}
+    size = 0
+    if value is not None:
+        fields["value"] = value = value.encode() if isinstance(value, str) else value
+        size = len(value)
     if key is not None:
-        record.key = encoded(key)
+        fields["key"] = key = key.encode() if isinstance(key, str) else key
+        size += len(key)
     if partition is not None:
-        record.partition = partition
+        fields["partition"] = partition
     if timestamp_ms is not None:
-        record.timestamp_ms = timestamp_ms
+        fields["timestamp_ms"] = timestamp_ms
     if headers or _HAS_TRACING and trace.get_current_span() is not trace.INVALID_SPAN:
-        record.headers.extend(new_headers(headers))
-    return record
+        fields["headers"] = new_headers(headers)
+        size += sum(header.ByteSize() + 2 for header in fields["headers"])
+    return fields, size
 
 
 def new_headers(headers: Headers | None) -> list[v1.Header]:

@@ -13,7 +13,7 @@ from time import monotonic
 from . import v1
 from ._errors import Closed, HighwaterError, InvalidRequest, NotFound, Unavailable
 from ._nodes import Nodes
-from ._records import Written
+from ._records import NewRecord, Written
 
 # Half of a topic's default `max.message.bytes`, which the records of one partition must not exceed together.
 _BATCH_BYTES_MAX = 500_000
@@ -27,10 +27,11 @@ _RECORD_BYTES = 200
 
 
 class _Batch:
-    __slots__ = ("records", "callers", "bytes", "began", "done")
+    __slots__ = ("request", "add_record", "callers", "bytes", "began", "done")
 
     def __init__(self) -> None:
-        self.records: list[v1.NewRecord] = []
+        self.request = v1.WriteRequest()
+        self.add_record = self.request.records.add
         # None for a record of `send`.
         self.callers: list[asyncio.Future[Written] | None] = []
         self.bytes = 0
@@ -76,21 +77,21 @@ class Writer:
         finally:
             self._blocked -= 1
 
-    def add(self, name: str, record: v1.NewRecord, caller: asyncio.Future[Written] | None) -> None:
+    def add(self, name: str, record: NewRecord, caller: asyncio.Future[Written] | None) -> None:
         if self._is_closed:
             raise Closed("the transaction has ended" if self._transaction else "the client is closed")
         topic = self._topics.get(name) or self._topics.setdefault(name, _Topic(name))
-        size, batch = record.ByteSize() + _RECORD_BYTES, topic.waiting[-1] if topic.waiting else None
+        size, batch = record[1] + _RECORD_BYTES, topic.waiting[-1] if topic.waiting else None
         if (
             batch is None
             or batch.bytes + size > _BATCH_BYTES_MAX
-            or len(batch.records) >= _BATCH_RECORDS_MAX
+            or len(batch.callers) >= _BATCH_RECORDS_MAX
             or monotonic() - batch.began > _BATCH_AGE_MAX * self._nodes.timeout
         ):
             batch = topic.newest = _Batch()
             topic.waiting.append(batch)
             topic.task = topic.task or asyncio.create_task(self._drain(topic))
-        batch.records.append(record)
+        batch.add_record(**record[0])
         batch.callers.append(caller)
         batch.bytes += size
         self._bytes += size
@@ -124,7 +125,9 @@ class Writer:
         while topic.waiting:
             batch = topic.waiting.popleft()
             try:
-                await self._store(topic, batch.records, batch.callers, batch.began + self._nodes.timeout)
+                # It is empty if its only record had a field of the wrong type.
+                if batch.callers:
+                    await self._store(topic, batch.request, batch.callers, batch.began + self._nodes.timeout)
             except asyncio.CancelledError:
                 self._fail(batch.callers, Unavailable("the client has ended during the write", "CANCELLED"))
                 raise
@@ -135,16 +138,16 @@ class Writer:
         topic.task = topic.newest = None
 
     async def _store(
-        self, topic: _Topic, records: list[v1.NewRecord], callers: list[asyncio.Future[Written] | None], deadline: float
+        self, topic: _Topic, request: v1.WriteRequest, callers: list[asyncio.Future[Written] | None], deadline: float
     ) -> None:
         try:
-            response = await self._write(topic, records, deadline)
+            response = await self._write(topic, request, deadline)
         except Exception as error:
             # A node checks all records before it writes one. So the others need not fail with one that it refuses.
             is_refused = isinstance(error, InvalidRequest | NotFound) and bool(topic.token) and not self._transaction
-            if is_refused and len(records) > 1:
-                for half in slice(len(records) // 2), slice(len(records) // 2, None):
-                    await self._store(topic, records[half], callers[half], deadline)
+            if is_refused and len(callers) > 1:
+                for half in slice(len(callers) // 2), slice(len(callers) // 2, None):
+                    await self._store(topic, v1.WriteRequest(records=request.records[half]), callers[half], deadline)
             else:
                 # With the same token, the next records would pass for a repetition of these.
                 topic.token = ""
@@ -155,7 +158,7 @@ class Writer:
             if caller is not None and not caller.done():
                 caller.set_result(tuple.__new__(Written, place))
 
-    async def _write(self, topic: _Topic, records: list[v1.NewRecord], deadline: float) -> v1.WriteResponse:
+    async def _write(self, topic: _Topic, request: v1.WriteRequest, deadline: float) -> v1.WriteResponse:
         if self._transaction:
             self.raise_failure()
         if monotonic() >= deadline:
@@ -163,7 +166,7 @@ class Writer:
         is_new = not topic.token
         if is_new:
             topic.token = (await self._nodes.call(v1.InitWriterRequest(topic=topic.name), timeout=deadline - monotonic())).token
-        request = v1.WriteRequest(topic=topic.name, records=records, token=topic.token, transaction=self._transaction)
+        request.MergeFrom(v1.WriteRequest(topic=topic.name, token=topic.token, transaction=self._transaction))
         try:
             response: v1.WriteResponse = await self._nodes.call(request, timeout=deadline - monotonic())
         except HighwaterError as error:
@@ -171,7 +174,7 @@ class Writer:
                 raise
             # The topic was created again.
             topic.token = ""
-            return await self._write(topic, records, deadline)
+            return await self._write(topic, request, deadline)
         return response
 
     def _fail(self, callers: list[asyncio.Future[Written] | None], error: Exception) -> None:

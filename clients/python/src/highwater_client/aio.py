@@ -201,7 +201,7 @@ class Client(_Writes):
         """
         _check_key(if_unchanged, topic, key)
         pairs = list(headers.items() if isinstance(headers, Mapping) else headers or ())
-        records = [new_record(value, key, pairs) for value in values]
+        records = [v1.NewRecord(**new_record(value, key, pairs)[0]) for value in values]
         tokens = self._append_tokens[topic]
         token = tokens.pop() if tokens else (await self._nodes.call(v1.InitWriterRequest(topic=topic))).token
         request = v1.WriteRequest(topic=topic, records=records, token=token, expected_offset=if_unchanged.next_offset, per_key=True)
