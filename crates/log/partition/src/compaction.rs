@@ -124,8 +124,11 @@ impl Partition {
         let reclaimable_bytes =
             share.map(|share| ((dirty_bytes as f64 * f64::from(share)) as u64).min(log.size_bytes()));
         let mut replicas = self.cleaner_statuses().await;
-        // Readers still get the superseded records that are cold.
-        if let Some(cold) = self.manifest_with(self.log_start()).map(|manifest| manifest.bounds) {
+        // Readers still get the superseded records that are cold. With tiering, any object can become cold at any time.
+        let tiered = self.manifest().filter(|manifest| manifest.bounds.is_open && self.config().is_tiered());
+        if let Some(cold) =
+            tiered.or_else(|| self.manifest_with(self.log_start())).map(|manifest| manifest.bounds)
+        {
             for status in replicas.iter_mut().filter_map(|(_, status)| status.as_mut()) {
                 status.clean_below = status.clean_below.min(cold.clean_below);
                 status.erased_below = status.erased_below.min(cold.clean_below);

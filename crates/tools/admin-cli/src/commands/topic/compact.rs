@@ -127,6 +127,6 @@ fn activity(replica: &v1::ReplicaCompaction, below: i64) -> String {
         1.. => format!("node {node_id} is at {pass_percent}% of its pass"),
         0 if !failure.is_empty() => format!("node {node_id} has failed, and will try again: {failure}"),
         0 if replica.clean_below_offset >= below => format!("node {node_id} erases its old files"),
-        0 => format!("waiting for node {node_id}"),
+        0 => format!("waiting for node {node_id}, or for the bucket if the topic is tiered"),
     }
 }
