@@ -300,8 +300,17 @@ mod tests {
             unary.filter(|name| ROUTES.iter().all(|route| route.operation != *name)).collect();
         // These have routes with text instead of bytes.
         without.retain(|name| {
-            !["Produce", "Write", "Fetch", "Read", "PutMessages", "ImportMessages", "PublishMessages"]
-                .contains(name)
+            ![
+                "Produce",
+                "Write",
+                "Fetch",
+                "Read",
+                "EraseKey",
+                "PutMessages",
+                "ImportMessages",
+                "PublishMessages",
+            ]
+            .contains(name)
         });
         // These have routes for a single message.
         without.retain(|name| !["Take", "Extend", "Settle"].contains(name));

@@ -111,10 +111,9 @@ fn replies() -> Vec<PeerReply> {
         PeerReply::CleanerStatus(CleanerStatus {
             clean_below: Offset(7),
             erased_below: Offset(3),
-            keys_removed_below: Offset(6),
-            keys_erased_below: Offset(2),
             pass_percent: 40,
             failure: Some("no space".to_owned()),
+            ..CleanerStatus::default()
         }),
         PeerReply::AppendEntries(AppendReply::Stored),
         PeerReply::AppendEntries(AppendReply::StoredUpTo(None)),
