@@ -5,11 +5,11 @@ use highwater_types::Offset;
 
 use crate::attributes::Compression;
 use crate::batch::Batch;
+use crate::borrowed_records::BorrowedRecords;
 use crate::compression::decompress;
 use crate::decode_record::{decode_record, skip_record};
 use crate::error::RecordsError;
 use crate::header::field;
-use crate::record::{Record, Records};
 
 /// A read decodes fewer records than this in vain, and the index takes half a byte per record.
 const RECORDS_PER_MARK: usize = 32;
@@ -51,12 +51,11 @@ impl IndexedRecords {
         self.batch.size_in_bytes() + decompressed + size_of_val(self.marks.as_slice())
     }
 
-    /// Returns the records at or after an offset. They are slices of the decompressed batch.
-    pub fn starting_at(&self, from: Offset) -> impl Iterator<Item = Result<Record, RecordsError>> + use<> {
+    /// Returns the records from shortly before an offset on.
+    pub fn starting_near(&self, from: Offset) -> BorrowedRecords<'_> {
         let passed = self.marks.partition_point(|(offset, _)| *offset <= from);
         let position = self.marks[..passed].last().map_or(0, |(_, position)| *position);
-        Records::resume(self.batch.header, self.records.slice(position..), passed * RECORDS_PER_MARK)
-            .skip_while(move |record| matches!(record, Ok(record) if record.offset < from))
+        BorrowedRecords::resume(&self.batch.header, &self.records, position, passed * RECORDS_PER_MARK)
     }
 }
 
@@ -82,7 +81,14 @@ mod tests {
             for from in (0..=200).map(Offset) {
                 let expected: Vec<_> =
                     batch.records().flatten().filter(|record| record.offset >= from).collect();
-                assert_eq!(indexed.starting_at(from).collect::<Result<Vec<_>, _>>()?, expected);
+                let records = indexed.starting_near(from);
+                let memory = records.memory();
+                let found = records
+                    .map(|record| Ok(record?.share(memory)))
+                    .collect::<Result<Vec<_>, RecordsError>>()?;
+                let passed = found.partition_point(|record| record.offset < from);
+                assert!(passed <= RECORDS_PER_MARK);
+                assert_eq!(found[passed..], expected);
             }
         }
         Ok(())

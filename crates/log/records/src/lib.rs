@@ -12,6 +12,7 @@
 
 mod attributes;
 mod batch;
+mod borrowed_records;
 mod builder;
 mod compression;
 mod decode_record;
@@ -34,6 +35,7 @@ mod verify;
 
 pub use attributes::{Attributes, Compression};
 pub use batch::Batch;
+pub use borrowed_records::{BorrowedRecord, BorrowedRecords};
 pub use builder::BatchBuilder;
 pub use compression::{gzip_member, gzip_reader};
 pub use eraser::ERASED_HEADER;

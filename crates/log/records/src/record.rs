@@ -81,11 +81,6 @@ impl Records {
         Self { batch, rest: payload, compressed, decompressed_bytes_max, next_index: 0, done: false }
     }
 
-    /// Continues at the record with the index `next_index`, with which the decompressed bytes in `rest` begin.
-    pub(crate) fn resume(batch: BatchHeader, rest: Bytes, next_index: usize) -> Self {
-        Self { batch, rest, compressed: false, decompressed_bytes_max: 0, next_index, done: false }
-    }
-
     // Not named `count`, because `self.count()` on a `&mut self` would call `Iterator::count`, which consumes
     // the iterator.
     fn record_count(&self) -> usize {

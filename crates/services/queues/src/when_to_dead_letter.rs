@@ -29,7 +29,7 @@ pub(crate) fn death_before_delivery(
     properties: &Properties,
     attempt: Attempt,
 ) -> Option<Death> {
-    let is_too_late = match time_to_live_ms(queue, properties, timestamp_ms(record)) {
+    let is_too_late = match time_to_live_ms(queue, properties, timestamp_ms(record.timestamp)) {
         // As in RabbitMQ, such a message is valid only for a consumer that receives it at once.
         Some(0) => attempt.has_waited || attempt.returns > 0,
         _ => has_expired(queue, record, properties, attempt.now),
@@ -61,5 +61,5 @@ pub(crate) fn death_of_withdrawn(
 }
 
 fn has_expired(queue: &Queue, record: &Record, properties: &Properties, now: TimestampMs) -> bool {
-    expires_at(queue, properties, timestamp_ms(record)).is_some_and(|at| at <= now)
+    expires_at(queue, properties, timestamp_ms(record.timestamp)).is_some_and(|at| at <= now)
 }

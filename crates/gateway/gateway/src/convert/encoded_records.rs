@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use highwater_proto::v1;
-use highwater_records::Record;
+use highwater_records::{Batch, BorrowedRecord};
 use prost::Message as _;
 use prost::encoding::encoded_len_varint;
 
@@ -24,6 +24,9 @@ const VALUE: u8 = 2 << 3 | 2;
 const HEADERS: u8 = 3 << 3 | 2;
 const TIMESTAMP: u8 = 4 << 3;
 const OFFSET: u8 = 5 << 3;
+
+/// What a record usually gains through its tags, its whole offset and its time.
+const NUMBERS_BYTES: usize = 16;
 
 /// Encodes the records of one partition.
 pub(crate) struct Encoder {
@@ -43,18 +46,20 @@ impl Encoder {
 }
 
 impl Output for Encoder {
-    fn push(&mut self, record: Record, room: usize) -> Option<usize> {
+    #[inline]
+    fn push(&mut self, record: &BorrowedRecord<'_>, _: &Bytes, room: usize) -> Option<usize> {
         self.headers.clear();
-        for header in &record.headers {
+        for &(name, value) in &record.headers {
             // A header's name and value have the numbers of a record's key and value.
-            let (name, value) = (header.key_lossy(), header.value.as_deref());
+            let name = String::from_utf8_lossy(name);
             let name = Some(name.as_bytes());
             put_number(&mut self.headers, HEADERS, (bytes_size(name) + bytes_size(value)) as u64);
             put_bytes(&mut self.headers, KEY, name);
             put_bytes(&mut self.headers, VALUE, value);
         }
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
-        let (time, offset) = (timestamp_ms(&record).map(i64::cast_unsigned), record.offset.0.cast_unsigned());
+        let (key, value) = (record.key, record.value);
+        let (time, offset) =
+            (timestamp_ms(record.timestamp).map(i64::cast_unsigned), record.offset.0.cast_unsigned());
         let numbers = time.map_or(0, number_size) + number_size(offset);
         let length =
             bytes_size(key) + bytes_size(value) + self.headers.len() + numbers + self.partition_and_topic.len();
@@ -73,6 +78,11 @@ impl Output for Encoder {
         put_number(out, OFFSET, offset);
         out.extend_from_slice(&self.partition_and_topic);
         Some(size)
+    }
+
+    fn copies_whole(&self, batch: &Batch, room: usize) -> bool {
+        let growth = self.partition_and_topic.len() + NUMBERS_BYTES;
+        batch.size_in_bytes() + growth * batch.record_count().unsigned_abs() as usize <= room
     }
 
     /// They are copies already.
@@ -126,7 +136,7 @@ fn put_bytes(out: &mut Vec<u8>, tag: u8, bytes: Option<&[u8]>) {
 
 #[cfg(test)]
 mod tests {
-    use highwater_records::Header;
+    use highwater_records::{Header, Record};
     use highwater_types::{Offset, TimestampMs};
     use proptest::collection::vec;
     use proptest::option::of;
@@ -152,12 +162,24 @@ mod tests {
         })
     }
 
+    fn borrowed(Record { offset, timestamp, key, value, headers }: &Record) -> BorrowedRecord<'_> {
+        let headers = headers.iter().map(|header| (&header.key[..], header.value.as_deref())).collect();
+        BorrowedRecord {
+            offset: *offset,
+            timestamp: *timestamp,
+            key: key.as_deref(),
+            value: value.as_deref(),
+            headers,
+        }
+    }
+
     proptest! {
         #[test]
         fn a_client_decodes_the_records_that_a_read_returns(records in vec(record(), 1..5), partition in 0..300_u32) {
             let mut encoder = Encoder::new("orders", partition, 0);
-            let pushed: Vec<_> = records.iter().filter_map(|it| encoder.push(it.clone(), usize::MAX)).collect();
-            prop_assert_eq!(encoder.push(records[0].clone(), pushed[0] - 1), None);
+            let mut push = |record: &Record, room| encoder.push(&borrowed(record), &Bytes::new(), room);
+            let pushed: Vec<_> = records.iter().filter_map(|record| push(record, usize::MAX)).collect();
+            prop_assert_eq!(push(&records[0], pushed[0] - 1), None);
             let encoded = encoder.finish().batches.remove(0);
             let expected = records.into_iter().map(structured).map(|record| {
                 let (offset, topic) = (record.offset(), "orders".to_owned());

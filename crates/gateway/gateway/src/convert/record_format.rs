@@ -5,7 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_broker::{BatchCache, BrokerError, Fetched, OutboundBudget};
 use highwater_proto::v1;
-use highwater_records::{Batch, Compression, IndexedRecords, Record, RecordsError, split_compacted_batches};
+use highwater_records::{
+    Batch, BorrowedRecord, BorrowedRecords, Compression, IndexedRecords, Record, RecordsError,
+    split_compacted_batches,
+};
 use highwater_types::{ErrorCode, Offset, TimestampMs, limits};
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -149,8 +152,10 @@ fn split_at_gaps(mut fetched: Fetched, from: Offset, max_bytes: usize) -> Result
 
 /// Collects decoded records for a response.
 pub(crate) trait Output {
-    /// Adds a record and returns its size, unless that exceeds `room`.
-    fn push(&mut self, record: Record, room: usize) -> Option<usize>;
+    /// Adds a record and returns its size, unless that exceeds `room`. The record borrows from `memory`.
+    fn push(&mut self, record: &BorrowedRecord<'_>, memory: &Bytes, room: usize) -> Option<usize>;
+    /// Returns whether the records of a batch are copied, and will most likely all fit into `room`.
+    fn copies_whole(&self, batch: &Batch, room: usize) -> bool;
     /// Keeps the last `count` records from holding their batch in memory.
     fn detach_last(&mut self, count: usize);
     /// Returns the records, without any offsets.
@@ -158,11 +163,15 @@ pub(crate) trait Output {
 }
 
 impl Output for Vec<v1::Record> {
-    fn push(&mut self, record: Record, room: usize) -> Option<usize> {
-        let record = structured(record);
+    fn push(&mut self, record: &BorrowedRecord<'_>, memory: &Bytes, room: usize) -> Option<usize> {
+        let record = structured(record.share(memory));
         let size = Some(record.encoded_len() + FIELD_OVERHEAD_BYTES).filter(|size| *size <= room)?;
         Vec::push(self, record);
         Some(size)
+    }
+
+    fn copies_whole(&self, _: &Batch, _: usize) -> bool {
+        false
     }
 
     fn detach_last(&mut self, count: usize) {
@@ -185,6 +194,13 @@ pub(crate) fn decode(
     let (mut bytes, mut left_at) = (0, None);
     for batch in std::mem::take(&mut fetched.batches).into_iter().flat_map(split_compacted_batches) {
         let batch = batch.map_err(damaged)?;
+        let is_whole =
+            from <= batch.base_offset() && output.copies_whole(&batch, max_bytes.saturating_sub(bytes));
+        // Such a batch needs no copy and no index.
+        if let Some(records) = batch.plain_records().filter(|_| is_whole) {
+            left_at = fill(&mut output, records, from, &mut bytes, max_bytes)?.1;
+            if left_at.is_some() { break } else { continue }
+        }
         // Only the first batch can be left over from this reader's last page.
         let version = fetched.version.filter(|_| bytes == 0);
         let kept = version.and_then(|version| cache.find(version, batch.base_offset()));
@@ -193,17 +209,9 @@ pub(crate) fn decode(
             Some(kept) => kept,
             None => Arc::new(index(&batch).map_err(damaged)?),
         };
-        let (mut count, bytes_before) = (0, bytes);
-        for record in indexed.starting_at(from) {
-            let record = record.map_err(damaged)?;
-            let (offset, room) =
-                (record.offset, if bytes == 0 { usize::MAX } else { max_bytes.saturating_sub(bytes) });
-            let Some(size) = output.push(record, room) else {
-                left_at = Some(offset);
-                break;
-            };
-            (count, bytes) = (count + 1, bytes + size);
-        }
+        let bytes_before = bytes;
+        let count;
+        (count, left_at) = fill(&mut output, indexed.starting_near(from), from, &mut bytes, max_bytes)?;
         if indexed.memory_bytes() / PINNED_PER_DECODED_BYTE_MAX > bytes - bytes_before {
             output.detach_last(count);
         }
@@ -224,6 +232,28 @@ pub(crate) fn decode(
         ..output.finish()
     };
     Ok((data, bytes))
+}
+
+/// Adds the records from an offset on, while `bytes` stays within `max_bytes` or is 0. Returns their number, and the
+/// offset of the first one for which there was no room.
+fn fill(
+    output: &mut impl Output,
+    records: BorrowedRecords<'_>,
+    from: Offset,
+    bytes: &mut usize,
+    max_bytes: usize,
+) -> Result<(usize, Option<Offset>), BrokerError> {
+    let (memory, mut count) = (records.memory(), 0);
+    for record in records {
+        let record = record.map_err(damaged)?;
+        if record.offset < from {
+            continue;
+        }
+        let room = if *bytes == 0 { usize::MAX } else { max_bytes.saturating_sub(*bytes) };
+        let Some(size) = output.push(&record, memory, room) else { return Ok((count, Some(record.offset))) };
+        (count, *bytes) = (count + 1, *bytes + size);
+    }
+    Ok((count, None))
 }
 
 /// Copies a record, because a slice would keep its whole batch in memory.
@@ -259,7 +289,7 @@ pub fn copy_batches(batches: &mut [Bytes]) {
 
 /// Converts a decoded record to the format of the API.
 pub fn structured(record: Record) -> v1::Record {
-    let timestamp_ms = timestamp_ms(&record);
+    let timestamp_ms = timestamp_ms(record.timestamp);
     let headers = record.headers.into_iter();
     v1::Record {
         key: record.key,
@@ -271,8 +301,8 @@ pub fn structured(record: Record) -> v1::Record {
 }
 
 /// Returns the timestamp of a record in the format of the API.
-pub fn timestamp_ms(record: &Record) -> Option<i64> {
-    (record.timestamp != TimestampMs::NONE).then_some(record.timestamp.0)
+pub fn timestamp_ms(timestamp: TimestampMs) -> Option<i64> {
+    (timestamp != TimestampMs::NONE).then_some(timestamp.0)
 }
 
 /// Converts a header name to text. Replaces invalid UTF-8, which Kafka does not allow in header names.

@@ -329,6 +329,7 @@ impl PageReader {
     async fn add(&mut self, draft: &mut Draft<'_>, answer: Answer) -> bool {
         let has_news = self.has_news(&answer);
         let (mut has_advanced, mut has_more, mut records) = (false, false, 0);
+        let (count_before, bytes_before) = (draft.page.count, draft.page.bytes);
         for (index, result) in answer.results {
             let at = &mut self.positions[index];
             let (topic, before) = (&self.topics[at.topic], at.offset);
@@ -336,8 +337,6 @@ impl PageReader {
             match result {
                 Ok(data) => {
                     records += data.records.len();
-                    records +=
-                        data.batches.first().map_or(0, |encoded| encoded_records::sizes(encoded).count());
                     draft.add(&topic.name, at, data).await;
                 }
                 Err(error) => at.state = State::Failed(self.session.read_error(topic, at.partition, error)),
@@ -357,7 +356,9 @@ impl PageReader {
             has_advanced |= at.offset > before;
             has_more |= at.state == State::MayHaveRecords;
         }
-        if let Some(average) = answer.memory.bytes().checked_div(records) {
+        // Encoded records are counted only as the page takes them, because that means walking through them.
+        let of_page = || (draft.page.bytes - bytes_before).checked_div(draft.page.count - count_before);
+        if let Some(average) = answer.memory.bytes().checked_div(records).or_else(of_page) {
             self.record_bytes = average.try_into().unwrap_or(u32::MAX);
         }
         if !has_more {
