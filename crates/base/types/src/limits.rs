@@ -213,6 +213,8 @@ pub const FORWARD_NARROW_WINDOW_BYTES: u32 = 16 << 10;
 pub const FORWARD_CALLS_PER_CONNECTION_MAX: usize = 128;
 /// Flow-control window of a forwarded call.
 pub const FORWARD_STREAM_WINDOW_BYTES: u32 = 128 << 10;
+/// The same on the first connection for calls that do not wait. A page of a backlog then needs no further round trip.
+pub const FORWARD_PAGE_WINDOW_BYTES: u32 = 1 << 20;
 /// Maximum size of a fetch result with records from other nodes, even if the client requests more.
 pub const FORWARDED_FETCH_BYTES_MAX: usize = 8 << 20;
 /// Maximum memory for records that a node is receiving from other nodes on behalf of its clients.

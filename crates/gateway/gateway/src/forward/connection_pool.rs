@@ -94,7 +94,7 @@ impl Pool {
             );
             return Err(BrokerError::new(ErrorCode::Throttled, message));
         };
-        let channel = (self.dial)(windows(endpoint(address)?, pooled.len()));
+        let channel = (self.dial)(windows(endpoint(address)?, lane, pooled.len()));
         pooled.push(Pooled { channel: channel.clone(), calls: semaphore });
         Ok((channel, CallSlot { _permit: permit }))
     }
@@ -106,15 +106,20 @@ impl Pool {
     }
 }
 
-fn windows(endpoint: Endpoint, earlier_connections: usize) -> Endpoint {
-    let stream = match earlier_connections < limits::FORWARD_WIDE_CONNECTIONS_MAX {
-        true => limits::FORWARD_STREAM_WINDOW_BYTES,
-        false => limits::FORWARD_NARROW_WINDOW_BYTES,
+fn windows(endpoint: Endpoint, lane: Lane, earlier_connections: usize) -> Endpoint {
+    let wide_max = limits::FORWARD_WIDE_CONNECTIONS_MAX;
+    let stream = match (lane, earlier_connections) {
+        (Lane::Prompt, 0) => limits::FORWARD_PAGE_WINDOW_BYTES,
+        // The first one takes the memory of half of the wide ones.
+        (Lane::Prompt, earlier) if earlier <= wide_max / 2 => limits::FORWARD_STREAM_WINDOW_BYTES,
+        (Lane::Waiting, earlier) if earlier < wide_max => limits::FORWARD_STREAM_WINDOW_BYTES,
+        _ => limits::FORWARD_NARROW_WINDOW_BYTES,
     };
     let calls = u32::try_from(limits::FORWARD_CALLS_PER_CONNECTION_MAX).unwrap_or(u32::MAX);
     endpoint
         .initial_stream_window_size(stream)
         .initial_connection_window_size(stream.saturating_mul(calls))
+        .max_frame_size(limits::HTTP2_FRAME_BYTES)
         .tcp_nodelay(true)
 }
 
