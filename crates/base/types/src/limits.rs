@@ -236,9 +236,9 @@ pub const PARTITION_STARTS_MAX: usize = 64;
 pub const PEER_HANDSHAKE_BYTES_MAX: usize = 4 << 10;
 /// Timeout for connecting to another node, including the handshake.
 pub const PEER_CONNECT_MS: u64 = 3000;
-/// Maximum number of connections from other nodes: three per node (one for each lane), plus room for
+/// Maximum number of connections from other nodes: four per node (one for each lane), plus room for
 /// connections being replaced.
-pub const PEER_CONNECTIONS_MAX: usize = 4 * NODES_PER_CLUSTER_MAX;
+pub const PEER_CONNECTIONS_MAX: usize = 5 * NODES_PER_CLUSTER_MAX;
 /// Maximum number of connections to the Unix socket in the data directory.
 pub const ADMIN_CONNECTIONS_MAX: usize = 64;
 /// Maximum number of TLS handshakes in progress on the peer port.
@@ -256,7 +256,7 @@ pub const PEER_CHUNK_BYTES: usize = 1 << 20;
 /// Maximum total size of the snapshots that a node receives concurrently. This is also the maximum size of a
 /// single snapshot.
 pub const PEER_SNAPSHOT_BYTES_MAX: usize = 256 << 20;
-/// Maximum number of bytes queued for one node on the bulk lane.
+/// Maximum number of bytes queued for one node on each lane with entries.
 pub const PEER_QUEUE_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of bytes queued for one node on the control lane.
 pub const PEER_CONTROL_QUEUE_BYTES_MAX: usize = 4 << 20;

@@ -3,11 +3,14 @@
 //!
 //! Every hello contains the number of its lane. These numbers never change.
 
-use highwater_consensus::PeerRequest;
+use highwater_consensus::{AppendEntries, PeerRequest};
 use highwater_types::limits::{PEER_CONTROL_META_BYTES_MAX, PEER_META_BYTES_MAX, PEER_PAYLOAD_BYTES_MAX};
 
 use crate::frame_reader::FrameLimits;
 use crate::request::Request;
+
+/// A busy partition's entries add up to more than this while its last request is under way.
+const SMALL_APPEND_BYTES_MAX: usize = 16 << 10;
 
 /// Purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -18,11 +21,13 @@ pub enum Lane {
     Bulk,
     /// Pings, which prove that a node is alive. Other messages must not delay them.
     Liveness,
+    /// Appends with few bytes, so that a quiet partition does not wait for a busy one. An older node gets them as `Bulk`.
+    SmallAppends,
 }
 
 impl Lane {
     /// All lanes.
-    pub const ALL: [Self; 3] = [Self::Control, Self::Bulk, Self::Liveness];
+    pub const ALL: [Self; 4] = [Self::Control, Self::Bulk, Self::Liveness, Self::SmallAppends];
 
     /// Returns the index of the lane in [`Lane::ALL`].
     pub(crate) fn index(self) -> usize {
@@ -30,6 +35,7 @@ impl Lane {
             Self::Control => 0,
             Self::Bulk => 1,
             Self::Liveness => 2,
+            Self::SmallAppends => 3,
         }
     }
 
@@ -41,6 +47,7 @@ impl Lane {
         };
         match request {
             PeerRequest::AppendEntries(append) if append.entries.is_empty() => Self::Control,
+            PeerRequest::AppendEntries(append) if is_small(append) => Self::SmallAppends,
             PeerRequest::Vote(_)
             | PeerRequest::PreVote(_)
             | PeerRequest::TransferLeader(_)
@@ -63,6 +70,7 @@ impl Lane {
             Self::Control => 1,
             Self::Bulk => 2,
             Self::Liveness => 3,
+            Self::SmallAppends => 4,
         }
     }
 
@@ -77,9 +85,21 @@ impl Lane {
             Self::Control | Self::Liveness => {
                 FrameLimits { meta_max: PEER_CONTROL_META_BYTES_MAX, payload_max: 0 }
             }
-            Self::Bulk => FrameLimits { meta_max: PEER_META_BYTES_MAX, payload_max: PEER_PAYLOAD_BYTES_MAX },
+            // A large append follows a small one of its group on the same lane.
+            Self::Bulk | Self::SmallAppends => {
+                FrameLimits { meta_max: PEER_META_BYTES_MAX, payload_max: PEER_PAYLOAD_BYTES_MAX }
+            }
         }
     }
+
+    /// Returns whether the lane carries entries.
+    pub(crate) fn has_entries(self) -> bool {
+        matches!(self, Self::Bulk | Self::SmallAppends)
+    }
+}
+
+fn is_small(append: &AppendEntries) -> bool {
+    append.entries.iter().map(|entry| entry.payload.size_bytes()).sum::<usize>() <= SMALL_APPEND_BYTES_MAX
 }
 
 #[cfg(test)]

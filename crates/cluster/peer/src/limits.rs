@@ -13,7 +13,7 @@ pub struct PeerLimits {
     /// Maximum number of bytes queued for one node on the control lane. The liveness lane has a separate limit
     /// of the same size.
     pub control_queue_bytes: usize,
-    /// Maximum number of bytes queued for one node on the bulk lane.
+    /// Maximum number of bytes queued for one node on each lane with entries.
     pub bulk_queue_bytes: usize,
     /// Maximum number of requests in flight to one node on one lane.
     pub requests: usize,
@@ -77,14 +77,14 @@ impl PeerLimits {
     pub(crate) fn queue_bytes(&self, lane: Lane) -> usize {
         match lane {
             Lane::Control | Lane::Liveness => self.control_queue_bytes,
-            Lane::Bulk => self.bulk_queue_bytes,
+            Lane::Bulk | Lane::SmallAppends => self.bulk_queue_bytes,
         }
     }
 
     pub(crate) fn redial_max(&self, lane: Lane) -> Duration {
         match lane {
             Lane::Liveness => self.liveness_redial_max,
-            Lane::Control | Lane::Bulk => self.redial_max,
+            Lane::Control | Lane::Bulk | Lane::SmallAppends => self.redial_max,
         }
     }
 }

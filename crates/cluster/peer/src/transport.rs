@@ -1,5 +1,6 @@
 //! Sends requests to peers. Implements the consensus crate's [`Transport`] and tracks the addresses of peers.
 
+mod append_lanes;
 mod connection;
 mod link;
 mod log_reachability;
@@ -7,6 +8,7 @@ mod pending_call;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -18,6 +20,8 @@ use crate::dialer::Dialer;
 use crate::identity::{PeerIdentity, PeerOptions};
 use crate::lane::Lane;
 use crate::request::{Reply, Request};
+use crate::wire::VERSION_SMALL_APPENDS;
+use append_lanes::AppendLanes;
 use link::{Context, Link};
 use log_reachability::Reachability;
 
@@ -27,12 +31,15 @@ const LANE_DOWN_MAX: Duration = Duration::from_secs(4);
 /// Sends requests to peers. Connections are opened on first use. Dropping the transport closes them.
 pub struct PeerTransport {
     context: Arc<Context>,
-    peers: RwLock<BTreeMap<NodeId, Peer>>,
+    peers: RwLock<BTreeMap<NodeId, Arc<Peer>>>,
 }
 
 struct Peer {
     address: Arc<str>,
     links: [Arc<Link>; Lane::ALL.len()],
+    /// The links keep it up to date.
+    version: Arc<AtomicU32>,
+    appends: AppendLanes,
 }
 
 impl PeerTransport {
@@ -50,13 +57,15 @@ impl PeerTransport {
             return;
         }
         let address: Arc<str> = address.into();
-        let reachability = Arc::new(Reachability::default());
+        let (reachability, version) = (Arc::new(Reachability::default()), Arc::<AtomicU32>::default());
         let link = |lane| {
             let (context, address) = (Arc::clone(&self.context), Arc::clone(&address));
-            Link::new(context, node, lane, address, Arc::clone(&reachability))
+            Link::new(context, node, lane, address, Arc::clone(&reachability), Arc::clone(&version))
         };
         let links = Lane::ALL.map(link);
-        if let Some(before) = peers.insert(node, Peer { address, links }) {
+        if let Some(before) =
+            peers.insert(node, Arc::new(Peer { address, links, version, appends: AppendLanes::default() }))
+        {
             before.close();
         }
     }
@@ -76,9 +85,10 @@ impl PeerTransport {
     /// A firewall may let the old connection for pings live, and block new ones. Pings must then not vouch for the
     /// node.
     fn check_lanes(&self, node: NodeId) -> Result<(), TransportError> {
-        let Some(links) = self.peers.read().get(&node).map(|peer| peer.links.clone()) else { return Ok(()) };
-        let down_for = links.iter().map(Link::redial).max().unwrap_or_default();
-        if down_for.min(links[Lane::Liveness.index()].up_for()) < LANE_DOWN_MAX {
+        let Some(peer) = self.peers.read().get(&node).cloned() else { return Ok(()) };
+        let down_for =
+            peer.links.iter().filter(|link| peer.has(link.lane)).map(Link::redial).max().unwrap_or_default();
+        if down_for.min(peer.links[Lane::Liveness.index()].up_for()) < LANE_DOWN_MAX {
             return Ok(());
         }
         Err(TransportError::Unreachable {
@@ -88,12 +98,17 @@ impl PeerTransport {
     }
 
     async fn ask(&self, node: NodeId, request: Request, deadline: Duration) -> Result<Reply, TransportError> {
-        let lane = Lane::of(&request);
-        let link = self.peers.read().get(&node).map(|peer| Arc::clone(&peer.links[lane.index()]));
-        match link {
-            Some(link) => link.call(request, deadline).await,
-            None => Err(TransportError::Unreachable { node, reason: "its address is not known".to_owned() }),
-        }
+        let Some(peer) = self.peers.read().get(&node).cloned() else {
+            return Err(TransportError::Unreachable { node, reason: "its address is not known".to_owned() });
+        };
+        let lane = Some(Lane::of(&request)).filter(|lane| peer.has(*lane)).unwrap_or(Lane::Bulk);
+        let append = match &request {
+            Request::Replica { group, request: PeerRequest::AppendEntries(_), .. } if lane.has_entries() => {
+                Some(peer.appends.begin(*group, lane))
+            }
+            _ => None,
+        };
+        peer.links[append.as_ref().map_or(lane, |append| append.lane).index()].call(request, deadline).await
     }
 }
 
@@ -126,6 +141,11 @@ fn mismatch(node: NodeId) -> TransportError {
 }
 
 impl Peer {
+    /// A node can also go back to an older version.
+    fn has(&self, lane: Lane) -> bool {
+        lane != Lane::SmallAppends || self.version.load(Relaxed) >= VERSION_SMALL_APPENDS
+    }
+
     fn close(&self) {
         self.links.iter().for_each(|link| link.close());
     }
@@ -133,6 +153,6 @@ impl Peer {
 
 impl Drop for PeerTransport {
     fn drop(&mut self) {
-        self.peers.get_mut().values().for_each(Peer::close);
+        self.peers.get_mut().values().for_each(|peer| peer.close());
     }
 }

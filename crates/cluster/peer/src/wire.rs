@@ -19,8 +19,10 @@ use prost::{Enumeration, Message, Oneof};
 
 /// Oldest protocol version supported by this build.
 pub(crate) const VERSION_MIN: u32 = 1;
+/// The first version with a lane for small appends.
+pub(crate) const VERSION_SMALL_APPENDS: u32 = 2;
 /// Newest protocol version supported by this build.
-pub(crate) const VERSION_MAX: u32 = 1;
+pub(crate) const VERSION_MAX: u32 = 2;
 
 /// Opens a connection. Identical in all protocol versions.
 #[derive(Clone, PartialEq, Message)]

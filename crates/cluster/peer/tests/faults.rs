@@ -139,6 +139,23 @@ async fn a_stalled_bulk_connection_delays_no_vote_and_fills_no_memory() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_small_append_overtakes_the_large_ones_of_other_groups_but_not_of_its_own() {
+    let limits = PeerLimits { silence: Duration::from_secs(3600), ..PeerLimits::default() };
+    let pair = Pair::with(limits, Receiver::default());
+    pair.call(group(1), append(1, 100_000)).await.unwrap();
+    pair.network.valve(0).freeze();
+    let mut own = pin!(join_all([100_000, 10].map(|bytes| pair.call(group(1), append(2, bytes)))));
+    assert!(poll_once(&mut own).await.is_none());
+    assert_eq!(pair.call(group(2), append(1, 10)).await.unwrap(), STORED);
+    assert_eq!(pair.receiver.seen().len(), 2);
+
+    pair.network.valve(0).thaw();
+    assert!(own.await.iter().all(Result::is_ok));
+    pair.network.valve(0).freeze();
+    assert_eq!(pair.call(group(1), append(3, 10)).await.unwrap(), STORED);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_frame_cut_anywhere_fails_its_call_and_the_next_call_succeeds() {
     let frame = {
         let pair = Pair::new();
@@ -167,11 +184,11 @@ async fn a_dropped_call_is_not_sent() {
     let deadline = Duration::from_millis(100);
     // The first request is already being written when its call is dropped.
     for of in 1..=20 {
-        let call = pair.transport.call(member(SERVER), group(of), append(2, 1000), deadline);
+        let call = pair.transport.call(member(SERVER), group(of), append(2, 20_000), deadline);
         assert!(matches!(call.await, Err(TransportError::Timeout { .. })));
     }
     pair.network.valve(0).thaw();
-    assert_eq!(pair.call(group(99), append(3, 10)).await.unwrap(), STORED);
+    assert_eq!(pair.call(group(99), append(3, 20_000)).await.unwrap(), STORED);
     assert!(pair.receiver.seen().len() <= 3, "{:?}", pair.receiver.seen().len());
 }
 

@@ -122,7 +122,7 @@ async fn dialled(welcome: wire::Welcome) -> Result<PeerIdentity, PeerError> {
     let ((mut reader, mut writer), (_their_reader, mut their_writer)) = (end(ours), end(theirs));
     send(&mut their_writer, FrameKind::Welcome, &welcome).await.unwrap();
     let local = Local { identity: identity_of(1), admission: &AdmitAll, certified: None, is_outsider: false };
-    dial(&mut reader, &mut writer, local, NodeId(2), Lane::Control).await
+    dial(&mut reader, &mut writer, local, NodeId(2), Lane::Control).await.map(|(peer, _)| peer)
 }
 
 #[tokio::test]

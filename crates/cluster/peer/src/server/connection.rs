@@ -56,7 +56,7 @@ pub(super) async fn run<IO: PeerStream>(
     let unread = reader.into_unread();
     drop(writer);
     let connection = Connection { server, io, unread, peer, lane, registration };
-    match appends.filter(|_| lane == Lane::Bulk) {
+    match appends.filter(|_| lane.has_entries()) {
         Some(runtime) => runtime.serve(connection).await,
         None => connection.serve().await,
     }
