@@ -4,6 +4,7 @@
 //! This is the only crate with `unsafe` code or memory-mapped files. It does not know what any file contains.
 
 pub mod disk;
+pub mod io_pace;
 mod machine_clock;
 pub mod os;
 

@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use highwater_system::io_pace::IoPace;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::time::{Instant, Sleep};
 
@@ -49,6 +50,7 @@ pub(crate) struct FrameReader<R> {
     end: usize,
     limits: FrameLimits,
     silence: Silence,
+    pace: IoPace,
 }
 
 /// Bytes that a reader has read but not consumed: `buffer[start..end]`.
@@ -68,7 +70,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Like [`FrameReader::new`], but starts with the bytes that another reader of the same stream has left.
     pub(crate) fn continued(io: R, unread: Unread, limits: FrameLimits, silence: Duration) -> Self {
         let Unread { buffer, start, end } = unread;
-        Self { io, buffer, start, end, limits, silence: Silence::new(silence) }
+        Self { io, buffer, start, end, limits, silence: Silence::new(silence), pace: IoPace::default() }
     }
 
     /// Ends this reader. Returns the bytes that have been read but not consumed.
@@ -128,9 +130,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         out.put_slice(&self.buffer[self.start..self.start + buffered]);
         self.start += buffered;
         while out.len() < len {
-            let missing = len - out.len();
+            let missing = self.pace.turn().await.min(len - out.len());
             let mut room = (&mut out).limit(missing);
-            self.silence.bound(self.io.read_buf(&mut room)).await?;
+            self.pace.count(self.silence.bound(self.io.read_buf(&mut room)).await?);
         }
         Ok(out.freeze())
     }

@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::Weak;
 use std::time::Duration;
 
+use highwater_system::io_pace::{IoPace, first_bytes};
 use highwater_types::limits::PEER_WRITE_BYTES;
 use parking_lot::Mutex;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
@@ -102,6 +103,7 @@ impl WriteQueue {
     ) -> PeerError {
         // The timer moves only when it fires, because setting it for each write costs more.
         let mut written_at = Instant::now();
+        let mut pace = IoPace::default();
         let mut timer = pin!(sleep_until(written_at + keepalive));
         loop {
             let Some(batch) = self.take() else {
@@ -116,7 +118,7 @@ impl WriteQueue {
                 }
                 continue;
             };
-            if let Err(error) = write_batch(io, &batch, stall).await {
+            if let Err(error) = write_batch(io, &batch, &mut pace, stall).await {
                 return error;
             }
             written_at = Instant::now();
@@ -158,6 +160,7 @@ impl WriteQueue {
 async fn write_batch<W: AsyncWrite + Unpin>(
     io: &mut W,
     batch: &[QueuedFrame],
+    pace: &mut IoPace,
     stall: Duration,
 ) -> Result<(), PeerError> {
     let pieces = batch.iter().flat_map(|queued| queued.frame.pieces());
@@ -166,12 +169,12 @@ async fn write_batch<W: AsyncWrite + Unpin>(
     let mut rest = slices.as_mut_slice();
     let stalled = |_| PeerError::Stalled { stalled_ms: stall.as_millis() };
     while !rest.is_empty() {
-        let next = &rest[..rest.len().min(WRITE_PIECES_MAX)];
-        let written = tokio::time::timeout(stall, io.write_vectored(next)).await.map_err(stalled)??;
+        let next = first_bytes(&rest[..rest.len().min(WRITE_PIECES_MAX)], pace.turn().await);
+        let written = tokio::time::timeout(stall, io.write_vectored(&next)).await.map_err(stalled)??;
         if written == 0 {
             return Err(PeerError::Closed);
         }
-        IoSlice::advance_slices(&mut rest, written);
+        IoSlice::advance_slices(&mut rest, pace.count(written));
     }
     tokio::time::timeout(stall, io.flush()).await.map_err(stalled)??;
     Ok(())
