@@ -5,6 +5,7 @@
 //! keeps accepted frames until they are sent or the connection closes.
 
 mod join_data_frames;
+mod join_writes;
 mod page_cache_sender;
 
 use std::io;
@@ -17,6 +18,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use highwater_gateway::access::logins::Logins;
+use highwater_system::io_pace::{IoPace, first_bytes};
 use highwater_tls::{Application, PeerOwner, ServerStream, Sniffed};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
@@ -25,6 +27,7 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::transport::server::Connected;
 
 use self::join_data_frames::DataFrameJoiner;
+use self::join_writes::WriteJoiner;
 use self::page_cache_sender::{MappedSlice, PageCacheSender};
 use crate::amqp_listing::AmqpListing;
 use crate::open_connections::{Listing, OpenConnections};
@@ -310,7 +313,10 @@ pub struct Connection<IO> {
     /// Starts with the client's first bytes, because it cannot be pinged before.
     silence: Option<SilenceWatch>,
     frames: DataFrameJoiner,
+    writes: WriteJoiner,
     page_cache: PageCacheSender,
+    read_pace: IoPace,
+    write_pace: IoPace,
     _listing: Option<Listing>,
     _slot: OwnedSemaphorePermit,
 }
@@ -338,7 +344,10 @@ impl<IO: ClientStream> Connection<IO> {
             silent_until: None,
             silence: None,
             frames,
+            writes: WriteJoiner::default(),
             page_cache,
+            read_pace: IoPace::default(),
+            write_pace: IoPace::default(),
             _listing: None,
             _slot: slot,
         }
@@ -399,6 +408,23 @@ impl<IO: ClientStream> Connection<IO> {
             Poll::Pending => Ok(()),
         }
     }
+
+    /// Sends some of the bytes in the cheapest way.
+    fn poll_send(&mut self, context: &mut Context<'_>, slices: &[io::IoSlice<'_>]) -> Poll<io::Result<usize>> {
+        let Self { io, page_cache, frames, writes, .. } = self;
+        if frames.is_http2()
+            && let Some(joined) = ready!(writes.poll_write(io, context, slices))?
+        {
+            return Poll::Ready(Ok(joined));
+        }
+        if let Some(mapped) = MappedSlice::find(slices)
+            && let Some(socket) = io.plain_socket()
+            && let Some(written) = ready!(page_cache.poll_write(socket, context, slices, &mapped))?
+        {
+            return Poll::Ready(Ok(written));
+        }
+        Pin::new(io).poll_write_vectored(context, slices)
+    }
 }
 
 impl<IO> Drop for Connection<IO> {
@@ -422,6 +448,7 @@ impl<IO: ClientStream> AsyncRead for Connection<IO> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         self.check_connected(context)?;
+        ready!(self.read_pace.poll_turn(context));
         let before = buffer.filled().len();
         if Pin::new(&mut self.io).poll_read(context, buffer)?.is_pending() {
             let stopping = self.silent_until.as_mut();
@@ -431,6 +458,7 @@ impl<IO: ClientStream> AsyncRead for Connection<IO> {
                 false => Poll::Pending,
             };
         }
+        self.read_pace.count(buffer.filled().len() - before);
         self.silent_until = None;
         if self.info.is_pinged {
             let Self { io, silence, .. } = &mut *self;
@@ -443,13 +471,8 @@ impl<IO: ClientStream> AsyncRead for Connection<IO> {
 }
 
 impl<IO: ClientStream> AsyncWrite for Connection<IO> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        self.check_connected(context)?;
-        Pin::new(&mut self.io).poll_write(context, bytes).map_ok(|written| self.info.count_sent(written))
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[io::IoSlice::new(bytes)])
     }
 
     fn poll_write_vectored(
@@ -458,14 +481,10 @@ impl<IO: ClientStream> AsyncWrite for Connection<IO> {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         self.check_connected(context)?;
-        let Self { io, page_cache, info, .. } = &mut *self;
-        if let Some(mapped) = MappedSlice::find(slices)
-            && let Some(socket) = io.plain_socket()
-            && let Some(written) = ready!(page_cache.poll_write(socket, context, slices, &mapped))?
-        {
-            return Poll::Ready(Ok(info.count_sent(written)));
-        }
-        Pin::new(io).poll_write_vectored(context, slices).map_ok(|written| info.count_sent(written))
+        let slices = first_bytes(slices, ready!(self.write_pace.poll_turn(context)));
+        let written = ready!(self.poll_send(context, &slices))?;
+        self.write_pace.count(written);
+        Poll::Ready(Ok(self.info.count_sent(written)))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -474,14 +493,20 @@ impl<IO: ClientStream> AsyncWrite for Connection<IO> {
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.check_connected(context)?;
-        let Self { io, page_cache, .. } = &mut *self;
+        let Self { io, page_cache, writes, .. } = &mut *self;
+        if writes.puts_off_flush(context) {
+            return Poll::Ready(Ok(()));
+        }
+        ready!(writes.poll_drain(io, context))?;
         page_cache.flush(io.plain_socket())?;
         Pin::new(io).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.check_connected(context)?;
-        Pin::new(&mut self.io).poll_shutdown(context)
+        let Self { io, writes, .. } = &mut *self;
+        ready!(writes.poll_drain(io, context))?;
+        Pin::new(io).poll_shutdown(context)
     }
 }
 

@@ -87,6 +87,10 @@ impl DataFrameJoiner {
         Self { place: FramePosition::Preface(0) }
     }
 
+    pub(super) fn is_http2(&self) -> bool {
+        !matches!(self.place, FramePosition::Preface(_) | FramePosition::Other)
+    }
+
     /// Joins the small frames in newly read bytes, in place. Returns the resulting number of bytes.
     pub(super) fn join(&mut self, read: &mut [u8]) -> usize {
         let begun = self.pass(read);
