@@ -1,4 +1,4 @@
-//! Threads that write and sync several files at once, for a caller that blocks until all are done.
+//! Threads that write and sync several files at once.
 //!
 //! The journal's thread is outside the async runtime and outlives it, so it cannot borrow tokio's threads.
 
@@ -7,12 +7,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, mpsc};
 use std::thread;
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
-/// The threads end when this is dropped.
+type Job = Box<dyn FnOnce() + Send>;
+
+/// A thread starts when a job finds none idle, and ends when the pool is dropped.
 pub struct SyncPool {
     shared: Arc<Shared>,
-    threads: usize,
+    name: &'static str,
+    threads_max: usize,
 }
 
 #[derive(Default)]
@@ -23,41 +26,58 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    jobs: VecDeque<Box<dyn FnOnce() + Send>>,
+    jobs: VecDeque<Job>,
+    threads: usize,
+    /// Number of threads that run a job.
+    busy: usize,
     is_closed: bool,
 }
 
 impl SyncPool {
-    /// Starts as many of the threads as the system allows. Without any, the caller does the work itself.
-    pub fn new(name: &str, threads: usize) -> Self {
-        let shared = Arc::new(Shared::default());
-        let started = (0..threads).filter_map(|_| {
-            let shared = Arc::clone(&shared);
-            thread::Builder::new().name(name.to_owned()).spawn(move || shared.work_until_closed()).ok()
-        });
-        Self { threads: started.count(), shared }
+    /// If neither `threads_max` nor the system allows a thread, the caller does the work itself.
+    pub fn new(name: &'static str, threads_max: usize) -> Self {
+        Self { shared: Arc::default(), name, threads_max }
+    }
+
+    /// Starts a job, which runs to its end even if the pool is dropped. A panic ends only the job.
+    pub fn spawn(&self, job: impl FnOnce() + Send + 'static) {
+        self.start([Box::new(|| drop(catch_unwind(AssertUnwindSafe(job)))) as Job]);
+    }
+
+    fn start(&self, jobs: impl IntoIterator<Item = Job>) {
+        let mut queue = self.shared.queue.lock();
+        queue.jobs.extend(jobs);
+        while queue.threads < (queue.busy + queue.jobs.len()).min(self.threads_max) {
+            let shared = Arc::clone(&self.shared);
+            match thread::Builder::new().name(self.name.to_owned()).spawn(move || shared.work_until_closed()) {
+                Ok(_) => queue.threads += 1,
+                Err(_) => break,
+            }
+        }
+        let own = if queue.threads == 0 { std::mem::take(&mut queue.jobs) } else { VecDeque::new() };
+        drop(queue);
+        self.shared.changed.notify_one();
+        own.into_iter().for_each(|job| job());
     }
 
     /// Returns the results in the order of the jobs. A job's panic propagates to the caller.
     pub fn run<T: Send + 'static>(&self, jobs: Vec<impl FnOnce() -> T + Send + 'static>) -> Vec<T> {
         let count = jobs.len();
-        if self.threads == 0 || count <= 1 {
+        if count <= 1 {
             return jobs.into_iter().map(|job| job()).collect();
         }
         let outcomes = Arc::new(Mutex::new(Vec::with_capacity(count)));
         // Nothing is sent. The caller wakes once, when the last job drops its sender.
         let (running, all_done) = mpsc::channel::<()>();
-        let mut queue = self.shared.queue.lock();
-        for (place, job) in jobs.into_iter().enumerate() {
+        self.start(jobs.into_iter().enumerate().map(|(place, job)| -> Job {
             let (outcomes, running) = (Arc::clone(&outcomes), running.clone());
-            queue.jobs.push_back(Box::new(move || {
+            Box::new(move || {
                 let outcome = catch_unwind(AssertUnwindSafe(job));
                 outcomes.lock().push((place, outcome));
                 drop(running);
-            }));
-        }
-        drop((queue, running));
-        self.shared.changed.notify_one();
+            })
+        }));
+        drop(running);
         let _ = all_done.recv();
         let mut outcomes = std::mem::take(&mut *outcomes.lock());
         assert_eq!(outcomes.len(), count, "a job leaves the queue only by running");
@@ -75,17 +95,20 @@ impl Drop for SyncPool {
 
 impl Shared {
     fn work_until_closed(&self) {
+        let mut queue = self.queue.lock();
         loop {
-            let mut queue = self.queue.lock();
             self.changed.wait_while(&mut queue, |queue| queue.jobs.is_empty() && !queue.is_closed);
             let Some(job) = queue.jobs.pop_front() else { return };
             let has_more = !queue.jobs.is_empty();
-            drop(queue);
-            // Each thread wakes the next, so that no more of them wake than there are jobs.
-            if has_more {
-                self.changed.notify_one();
-            }
-            job();
+            queue.busy += 1;
+            MutexGuard::unlocked(&mut queue, || {
+                // Each thread wakes the next, so that no more of them wake than there are jobs.
+                if has_more {
+                    self.changed.notify_one();
+                }
+                job();
+            });
+            queue.busy -= 1;
         }
     }
 }
