@@ -133,6 +133,9 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Starts writing this range to the device in the background, which shortens the next sync. Best effort.
     /// Never blocks. If the background write fails, the next sync fails too.
     fn start_writeback(&self, _: Range<u64>) {}
+    /// Like [`DiskFile::start_writeback`], and then frees the range's pages that are on the device and not mapped. The
+    /// range must never be written again.
+    fn drop_from_cache(&self, _: Range<u64>) {}
     /// Maps the first `length` bytes for reading. `length` may exceed the file's size, but data past the end
     /// of the file must not be read.
     fn map(&self, length: u64) -> io::Result<Arc<dyn Mapping>>;

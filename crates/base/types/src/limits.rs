@@ -106,6 +106,12 @@ pub const OPEN_FILES_PER_CACHED_FILE: usize = 32;
 /// applies separately to each listener for clients and to the gRPC calls between nodes.
 pub const OPEN_FILES_PER_CONNECTION: usize = 5;
 
+/// Maximum size of the committed batches that a partition keeps in memory before it writes them to their segment.
+pub const WRITE_BUFFER_BYTES_MAX: usize = 64 << 10;
+/// The same for all partitions of a node.
+pub const NODE_WRITE_BUFFER_BYTES_MAX: usize = 8 << 20;
+/// Time after which they are written anyway, so that an idle partition takes no memory.
+pub const WRITE_BUFFER_MS_MAX: u64 = 1000;
 /// Maximum number of committed entries that a Raft group applies at once. A caller that waits for one of these
 /// entries has to wait for all of them.
 pub const APPLIED_AT_ONCE_MAX: usize = 64;

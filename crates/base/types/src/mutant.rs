@@ -187,11 +187,13 @@ pub enum Mutant {
     KeyIgnoresInFlight,
     /// A queued write stops watching its keys when its caller goes away.
     KeyWatchEndsWithCaller,
+    /// A checkpoint lists batches that are only in the write buffer (R12).
+    BufferUnwritten,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 86] = [
+    pub const ALL: [Self; 87] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::AppliedPastDurable,
@@ -278,6 +280,7 @@ impl Mutant {
         Self::DeletionWaitsForRoom,
         Self::KeyIgnoresInFlight,
         Self::KeyWatchEndsWithCaller,
+        Self::BufferUnwritten,
     ];
 }
 

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! Large batches can be written and synced before they are committed (`staging.rs`). The journal then only points to
-//! them.
+//! them. Small ones can be published before they are written (`write_buffer.rs`).
 //!
 //! This module never publishes uncommitted batches, never stores other Raft entries, never decides what retention
 //! removes, and never truncates published data.
@@ -55,6 +55,7 @@ mod staging;
 mod sync_segments;
 mod time_lookup;
 mod verify;
+mod write_buffer;
 
 pub use append_batches::Append;
 pub(crate) use byte_source::Wait;

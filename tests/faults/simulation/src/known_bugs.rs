@@ -133,7 +133,9 @@ fn mix_for(mutant: Mutant) -> Option<StubLoad> {
 fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
     match mutant {
         Mutant::AckBeforeFsync | Mutant::FlushReordered => vec![FaultKind::Blackout, FaultKind::SlowDisk],
-        Mutant::AppliedPastDurable | Mutant::SegmentsUnsynced => {
+        Mutant::AppliedPastDurable
+        | Mutant::SegmentsUnsynced
+        | Mutant::BufferUnwritten => {
             vec![FaultKind::Blackout, FaultKind::PowerCut, FaultKind::CutInWrite, FaultKind::SlowDisk]
         }
         Mutant::AckBeforeMajority => vec![FaultKind::Isolate, FaultKind::Kill],

@@ -29,7 +29,7 @@ use crate::os;
 use file::RealFile;
 use gradual_delete::GradualDelete;
 use open_files::SpareDescriptors;
-use writeback::{OpenFile, Writeback};
+use writeback::{Afterwards, OpenFile, Writeback};
 
 pub use mapped_files::FilePart;
 pub use open_files::raise_open_files_max;
@@ -57,9 +57,9 @@ struct Root {
 
 impl Root {
     /// Requests early writeback of a range of the file.
-    fn writeback(&self, file: &Arc<OpenFile>, range: &Range<u64>) {
+    fn writeback(&self, file: &Arc<OpenFile>, range: &Range<u64>, afterwards: Afterwards) {
         if let Some(writeback) = self.writeback.get_or_init(|| Writeback::start().ok()) {
-            writeback.request(file, range);
+            writeback.request(file, range, afterwards);
         }
     }
 }

@@ -7,6 +7,7 @@ mod process_usage;
 
 use std::fs::{self, File};
 use std::io::{self, IoSliceMut};
+use std::num::NonZero;
 use std::ops::Range;
 use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::os::unix::fs::MetadataExt as _;
@@ -56,6 +57,15 @@ pub fn start_writeback(file: &File, range: &Range<u64>) -> Result<(), Errno> {
     match unsafe { libc::sync_file_range(file.as_raw_fd(), start, length, libc::SYNC_FILE_RANGE_WRITE) } {
         0 => Ok(()),
         _ => Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO)),
+    }
+}
+
+/// Frees the pages of a range that are clean and not mapped.
+pub fn drop_from_cache(file: &File, range: &Range<u64>) {
+    // No length would mean everything up to the end of the file.
+    if let Some(length) = NonZero::new(range.end.saturating_sub(range.start)) {
+        // After an error, the pages merely stay.
+        let _ = rustix::fs::fadvise(file, range.start, Some(length), rustix::fs::Advice::DontNeed);
     }
 }
 

@@ -88,6 +88,12 @@ impl LogStore {
         }
     }
 
+    fn expect_readers(&self, are_expected: bool) {
+        if let Some(segments) = self.log.segments() {
+            segments.expect_readers(are_expected);
+        }
+    }
+
     /// Converts a range to `start .. end`, clamped to the entries in the log.
     fn bounds(&self, range: &impl RangeBounds<u64>) -> (RaftIndex, RaftIndex) {
         let start = match range.start_bound() {
@@ -248,6 +254,8 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<Types>) -> Result<(), io::Error> {
+        // Nobody reads a follower's records, unless it turns out otherwise.
+        self.expect_readers(false);
         let (sender, receiver) = oneshot::channel();
         self.log.save_vote(convert::vote(vote), move |result| drop(sender.send(result)));
         match receiver.await {
@@ -306,6 +314,9 @@ impl RaftLogStorage<Types> for LogStore {
             self.log.id(),
             self.log.vote()
         );
+        if proposed.is_some() {
+            self.expect_readers(true);
+        }
         let done = self.completion(proposed, callback);
         self.log.append(new_entries, done).map_err(convert::io_error)?;
         self.activity.note_appended();

@@ -103,18 +103,20 @@ impl StateMachine {
         let mut applied = Vec::with_capacity(entries.len());
         let mut is_first = true;
         loop {
-            let needs_disk = entries.iter().any(|entry| matches!(entry.payload, Payload::Batch(_)));
-            let (log, now, in_use) = (Arc::clone(&self.log), self.clock.now(), Arc::clone(&self.applied_term));
-            let apply = move || {
-                let _in_use = in_use;
-                // openraft does not notice a panic in this task. Convert it to an error, which stops the group and
-                // then the node.
-                let outcome =
-                    catch_unwind(AssertUnwindSafe(|| log.apply_from(&mut entries, now, &mut applied)));
-                (outcome, entries, applied)
-            };
-            let outcome;
-            (outcome, entries, applied) = if needs_disk { self.log.appending(apply).await } else { apply() };
+            let now = self.clock.now();
+            // openraft does not notice a panic in this task. Convert it to an error, which stops the group and then the node.
+            let mut outcome =
+                catch_unwind(AssertUnwindSafe(|| self.log.apply_in_memory(&mut entries, now, &mut applied)));
+            if matches!(outcome, Ok(Ok(()))) && !entries.is_empty() {
+                let (log, in_use) = (Arc::clone(&self.log), Arc::clone(&self.applied_term));
+                let apply = move || {
+                    let _in_use = in_use;
+                    let outcome =
+                        catch_unwind(AssertUnwindSafe(|| log.apply_from(&mut entries, now, &mut applied)));
+                    (outcome, entries, applied)
+                };
+                (outcome, entries, applied) = self.log.appending(apply).await;
+            }
             match outcome {
                 Ok(Ok(())) => break,
                 Ok(Err(error)) => self.apply_retry.failed(error, is_first).await.map_err(convert::io_error)?,

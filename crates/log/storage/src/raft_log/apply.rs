@@ -6,9 +6,10 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_types::limits::APPLIED_AT_ONCE_MAX;
+use highwater_types::limits::{APPLIED_AT_ONCE_MAX, WRITE_BUFFER_MS_MAX};
 use highwater_types::{Offset, TimestampMs};
 
 use super::snapshot::RaftLogSnapshot;
@@ -16,7 +17,7 @@ use super::{LogError, LogState, RaftLog};
 use crate::applier::{Applied, Applier};
 use crate::entry::{Entry, LogId, Payload};
 use crate::history::HistoryError;
-use crate::segment::Append;
+use crate::segment::{Append, SegmentedLog, Wait};
 
 /// Result of applying one entry.
 #[derive(Debug, Clone)]
@@ -152,8 +153,34 @@ impl RaftLog {
         now: TimestampMs,
         results: &mut Vec<AppliedEntry>,
     ) -> Result<(), LogError> {
-        let mut applied = self.applied.lock();
-        let done = self.apply_each(&mut applied, entries, now, results);
+        self.apply_with(Wait::ForDisk, entries, now, results)
+    }
+
+    /// Like [`RaftLog::apply_from`], for async workers. Stops at the first batch that needs the disk.
+    ///
+    /// # Errors
+    /// Returns an error if this version cannot apply an entry.
+    pub fn apply_in_memory(
+        self: &Arc<Self>,
+        entries: &mut VecDeque<Entry>,
+        now: TimestampMs,
+        results: &mut Vec<AppliedEntry>,
+    ) -> Result<(), LogError> {
+        self.apply_with(Wait::Never, entries, now, results)
+    }
+
+    fn apply_with(
+        &self,
+        wait: Wait,
+        entries: &mut VecDeque<Entry>,
+        now: TimestampMs,
+        results: &mut Vec<AppliedEntry>,
+    ) -> Result<(), LogError> {
+        // A checkpoint holds this lock while it waits for the segments' writer.
+        let is_patient = wait == Wait::ForDisk || entries.front().and_then(as_append).is_none();
+        let locked = if is_patient { Some(self.applied.lock()) } else { self.applied.try_lock() };
+        let Some(mut applied) = locked else { return Ok(()) };
+        let done = self.apply_each(wait, &mut applied, entries, now, results);
         if let StateMachine::Live(applier) = &mut applied.machine {
             applier.applied();
         }
@@ -169,6 +196,7 @@ impl RaftLog {
 
     fn apply_each(
         &self,
+        wait: Wait,
         applied: &mut AppliedState,
         entries: &mut VecDeque<Entry>,
         now: TimestampMs,
@@ -179,7 +207,10 @@ impl RaftLog {
                 let unknown = |reason| LogError::UnknownEntry { group: self.id, id: first.id, reason };
                 applier.check(first).map_err(unknown)?;
             }
-            let (stored, failure) = self.store_front(entries, now);
+            let (stored, failure) = self.store_front(wait, entries, now);
+            if stored == 0 {
+                return failure;
+            }
             for entry in entries.drain(..stored) {
                 results.push(self.apply_stored(applied, entry));
             }
@@ -191,11 +222,23 @@ impl RaftLog {
     /// Writes the record batches at the front of `entries` to their segments, but at most
     /// [`APPLIED_AT_ONCE_MAX`]. Returns the number of entries that can now be applied, and the error that
     /// stopped the write, if any. If the first entry is not a record batch, writes nothing and returns 1.
-    fn store_front(&self, entries: &VecDeque<Entry>, now: TimestampMs) -> (usize, Result<(), LogError>) {
+    fn store_front(
+        &self,
+        wait: Wait,
+        entries: &VecDeque<Entry>,
+        now: TimestampMs,
+    ) -> (usize, Result<(), LogError>) {
         let Some(segments) = &self.segments else { return (1, Ok(())) };
         let batches: Vec<Append<'_>> = entries.iter().map_while(as_append).take(APPLIED_AT_ONCE_MAX).collect();
         if batches.is_empty() {
             return (1, Ok(()));
+        }
+        if wait == Wait::Never {
+            let Some(appended) = segments.try_append(&batches, now) else { return (0, Ok(())) };
+            if appended.needs_timer {
+                self.write_buffers_later(segments);
+            }
+            return (appended.count, Ok(()));
         }
         match segments.append_all(&batches, now) {
             Ok(()) => (batches.len(), Ok(())),
@@ -205,6 +248,16 @@ impl RaftLog {
                 (stored, Err(error.into()))
             }
         }
+    }
+
+    /// One timer serves all logs of the node.
+    fn write_buffers_later(&self, segments: &SegmentedLog) {
+        let (buffers, threads) =
+            (Arc::clone(&segments.budget.write_buffers), Arc::clone(&self.services.threads));
+        tokio::spawn(async move {
+            tokio::time::sleep(Duration::from_millis(WRITE_BUFFER_MS_MAX)).await;
+            threads.appends.run(move || buffers.write_all()).await;
+        });
     }
 
     /// Applies an entry. A record batch must already be in its segment.

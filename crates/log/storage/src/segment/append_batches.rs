@@ -2,24 +2,24 @@
 //!
 //! All batches that fit in the active segment are written with a single vectored write, without copying, and
 //! then published together. A failed write publishes nothing, and a retry writes to the same position. Staged
-//! batches are only published.
+//! batches are only published. An async worker can publish those, and put small ones into the write buffer.
 
 use std::io::IoSlice;
+use std::sync::atomic::Ordering::Relaxed;
 
 use highwater_records::StampedBatch;
 use highwater_types::{FilePosition, RaftIndex, Term, TimestampMs};
 
 use super::batch_scanner::BatchLocation;
 use super::damaged_segments::mark_damaged;
-use super::disk_space::no_space;
 use super::error::{Damage, SegmentError};
 use super::extent::Extent;
 use super::roll::{SEGMENT_OFFSETS_MAX, is_expired};
 use super::run_table::RunBatch;
 use super::segment_file::LOG;
 use super::segmented_log::{PublishedSegment, SegmentedLog, Writer};
+use super::write_buffer::BufferedBatch;
 use crate::FreeSpace;
-use crate::disk::is_no_space;
 
 /// Maximum number of batches in one vectored write. Each batch has two parts, and the kernel accepts at most
 /// 1024 parts.
@@ -34,6 +34,13 @@ pub struct Append<'a> {
     pub index: RaftIndex,
     /// Term of the batch. Must equal the batch's leader epoch.
     pub term: Term,
+}
+
+/// The result of [`SegmentedLog::try_append`].
+pub(crate) struct AppendedInMemory {
+    pub(crate) count: usize,
+    /// Whether nobody has arranged yet for the node's write buffers to be written.
+    pub(crate) needs_timer: bool,
 }
 
 impl SegmentedLog {
@@ -66,7 +73,7 @@ impl SegmentedLog {
                 continue;
             }
             let active = self.segment_for(&mut writer, first.batch, now)?;
-            let count = batches_that_fit(&mut writer, &active.extent, rest);
+            let count = batches_that_fit(&mut writer, &active.extent, rest).max(1);
             let (group, after) = rest.split_at(count);
             match self.write_group(&mut writer, &active, group, now) {
                 Ok(()) => rest = after,
@@ -74,6 +81,36 @@ impl SegmentedLog {
             }
         }
         Ok(())
+    }
+
+    /// Like [`append_all`](Self::append_all), for async workers. Appends only the first batches, for as long as they need no
+    /// disk. Returns `None` if that is none of them.
+    pub(crate) fn try_append(&self, batches: &[Append<'_>], now: TimestampMs) -> Option<AppendedInMemory> {
+        let mut writer = self.writer.try_lock().filter(|writer| !writer.read_only)?;
+        let active =
+            self.active().filter(|active| active.segment.is_loaded() && !active.segment.damage().is_set())?;
+        self.check_contiguous(batches).ok()?;
+        if let count @ 1.. = self.count_staged(batches).ok()? {
+            self.publish_staged(&mut writer, &batches[..count], now).ok()?;
+            return Some(AppendedInMemory { count, needs_timer: false });
+        }
+        let (Extent { size, .. }, bytes, buffer) =
+            (active.extent, total_bytes(batches), active.segment.buffer());
+        let fits = size > 0
+            && size + bytes <= writer.allocated
+            && buffer.has_room(bytes)
+            && !is_expired(&writer, &active.extent, now)
+            && batches_that_fit(&mut writer, &active.extent, batches) == batches.len();
+        if !fits || batches.iter().any(|append| append.batch.is_stand_in()) {
+            return None;
+        }
+        self.index_group(&mut writer, &active, batches, now).ok()?;
+        let copies = self.locate_next(&active.extent, batches).zip(batches);
+        let copies = copies.map(|(at, append)| BufferedBatch { at, bytes: append.batch.to_bytes() });
+        let needs_timer = buffer.push(&active.segment, copies);
+        self.publish(&active, batches, now);
+        self.update_room(&writer, bytes);
+        Some(AppendedInMemory { count: batches.len(), needs_timer })
     }
 
     /// Checks that the batches are contiguous and start at the log end offset. Called before the write.
@@ -131,13 +168,7 @@ impl SegmentedLog {
     ) -> Result<(), SegmentError> {
         let bytes = total_bytes(group);
         self.grow(writer, active, bytes, FreeSpace::All)?;
-        active.segment.write(&mut io_slices(group), active.extent.size).map_err(|error| match error {
-            // Without `fallocate` support, a full disk is not detected until this write.
-            SegmentError::Io { ref source, .. } if is_no_space(source) => {
-                no_space(&*self.disk, bytes, FreeSpace::All)
-            }
-            other => other,
-        })?;
+        self.write(active, group, active.extent.size)?;
         self.index_group(writer, active, group, now)?;
         self.publish(active, group, now);
         self.update_room(writer, bytes);
@@ -150,6 +181,19 @@ impl SegmentedLog {
                 &Damage::Lost { first: lost.base_offset(), last: lost.last_offset() },
             );
         }
+        Ok(())
+    }
+
+    pub(super) fn write(
+        &self,
+        active: &PublishedSegment,
+        batches: &[Append<'_>],
+        position: u64,
+    ) -> Result<(), SegmentError> {
+        let parts = batches.iter().map(|append| append.batch.parts());
+        let parts: Vec<_> = parts.flat_map(|(head, body)| [IoSlice::new(head), IoSlice::new(body)]).collect();
+        active.segment.write(&parts, position)?;
+        active.segment.pass_cached_pages(active.extent.size, self.has_readers.load(Relaxed));
         Ok(())
     }
 
@@ -183,15 +227,13 @@ impl SegmentedLog {
         group: &[Append<'_>],
         now: TimestampMs,
     ) -> Result<(), SegmentError> {
-        let runs = self.published.read().runs.runs_in(active.extent.base).to_vec();
-        let first_ordinal = runs.last().map_or(0, |run| run.ordinal + run.batches);
         let mut extent = active.extent;
-        for (ordinal, append) in (first_ordinal..).zip(group) {
-            let position = extent.size;
+        for (at, append) in self.locate_next(&active.extent, group).zip(group) {
+            let position = at.position;
             let due =
                 writer.indexed_at.is_none_or(|last| position - last >= writer.options.index_interval_bytes);
             if due && position > 0 {
-                let at = BatchLocation { offset: extent.next, position, ordinal };
+                let runs = self.published.read().runs.runs_in(extent.base).to_vec();
                 let newest = extent.max_timestamp();
                 active.segment.with_index(&active.extent, &runs, |index| index.push(at, newest))?;
                 writer.indexed_at = Some(position);
@@ -199,6 +241,19 @@ impl SegmentedLog {
             extend(&mut extent, append.batch, now);
         }
         Ok(())
+    }
+
+    /// Returns the places that the batches get in the active segment.
+    fn locate_next<'a>(
+        &self,
+        extent: &Extent,
+        group: &'a [Append<'a>],
+    ) -> impl Iterator<Item = BatchLocation> + use<'a> {
+        let last = self.published.read().runs.runs_in(extent.base).last().map(|run| run.ordinal + run.batches);
+        (last.unwrap_or(0)..).zip(group).scan(extent.size, |end, (ordinal, Append { batch, .. })| {
+            let position = std::mem::replace(end, *end + batch.size_in_bytes() as u64);
+            Some(BatchLocation { offset: batch.base_offset(), position, ordinal })
+        })
     }
 
     fn publish(&self, active: &PublishedSegment, group: &[Append<'_>], now: TimestampMs) {
@@ -225,12 +280,6 @@ pub(super) fn total_bytes(batches: &[Append<'_>]) -> u64 {
     batches.iter().map(|append| append.batch.size_in_bytes() as u64).sum()
 }
 
-/// Returns the bytes of the batches, for a vectored write.
-pub(super) fn io_slices<'a>(batches: &[Append<'a>]) -> Vec<IoSlice<'a>> {
-    let parts = batches.iter().map(|append| append.batch.parts());
-    parts.flat_map(|(head, body)| [IoSlice::new(head), IoSlice::new(body)]).collect()
-}
-
 fn extend(extent: &mut Extent, batch: &StampedBatch, now: TimestampMs) {
     let header = batch.header();
     extent.extend(
@@ -242,7 +291,7 @@ fn extend(extent: &mut Extent, batch: &StampedBatch, now: TimestampMs) {
     );
 }
 
-/// Returns how many of `batches` can be appended to the active segment with one write. Always at least one.
+/// Returns how many of `batches` can be appended to the active segment with one write.
 fn batches_that_fit(writer: &mut Writer, extent: &Extent, batches: &[Append<'_>]) -> usize {
     let mut size = extent.size;
     let fits = batches.iter().take(BATCHES_PER_WRITE_MAX).take_while(|append| {
@@ -250,5 +299,5 @@ fn batches_that_fit(writer: &mut Writer, extent: &Extent, batches: &[Append<'_>]
         size <= writer.segment_bytes() && append.batch.next_offset().0 - extent.base.0 <= SEGMENT_OFFSETS_MAX
     });
     let fitting = &batches[..fits.count()];
-    writer.count_within_span(extent, fitting.iter().map(|append| append.batch)).max(1)
+    writer.count_within_span(extent, fitting.iter().map(|append| append.batch))
 }

@@ -6,7 +6,8 @@
 //! A scan reads only headers. [`BatchScanner::verify_checksum`] reads a whole batch.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_records::{BatchHeader, RecordsError, field};
@@ -58,7 +59,7 @@ impl ScannedBatch {
 /// A forward scan of a segment's batches.
 pub(crate) struct BatchScanner<S> {
     source: S,
-    file: PathBuf,
+    file: Arc<Path>,
     /// Total size of the segment's batches, in bytes.
     size: u64,
     /// Offset after the last batch, if known.
@@ -74,13 +75,13 @@ impl<S: ByteSource> BatchScanner<S> {
     /// is empty if there is no run table.
     pub(crate) fn new(
         source: S,
-        file: PathBuf,
+        file: impl Into<Arc<Path>>,
         size: u64,
         end_offset: Option<Offset>,
         runs: Vec<Run>,
         at: BatchLocation,
     ) -> Self {
-        Self { source, file, size, end_offset, runs, at, last_epoch: None }
+        Self { source, file: file.into(), size, end_offset, runs, at, last_epoch: None }
     }
 
     /// Returns the location of the next batch.
@@ -162,12 +163,12 @@ impl<S: ByteSource> BatchScanner<S> {
         if is_device_failure(&source) || source.kind() == io::ErrorKind::UnexpectedEof {
             return self.damaged_at(position, Damage::Unreadable { reason: source.to_string() });
         }
-        SegmentError::io("read", &self.file, source)
+        SegmentError::io("read", &*self.file, source)
     }
 
     /// Creates an error that reports corruption at `position` in the file.
     pub(crate) fn damaged_at(&self, position: u64, damage: Damage) -> SegmentError {
-        SegmentError::Corrupt { file: self.file.clone(), position: FilePosition(position), damage }
+        SegmentError::Corrupt { file: self.file.to_path_buf(), position: FilePosition(position), damage }
     }
 
     fn damaged(&self, damage: Damage) -> SegmentError {

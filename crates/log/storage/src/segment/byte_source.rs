@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::write_buffer::Buffered;
 use crate::disk::{DiskFile, Mapping};
 
 /// Size of the read window, in bytes. The window grows if a request is larger.
@@ -118,19 +119,32 @@ impl ByteSource for FileSource {
     }
 }
 
-/// Reads a segment through a mapping or, if the segment is marked corrupt, from its file.
-pub(crate) enum AnySource {
-    /// Source for a segment without known corruption.
-    Mapped(MappedSource),
-    /// Source for a segment marked corrupt.
-    File(FileSource),
+/// Reads a segment from its file, and from its write buffer.
+pub(crate) struct SegmentSource {
+    pub(super) file: FilePart,
+    pub(super) buffered: Buffered,
 }
 
-impl ByteSource for AnySource {
+/// How a [`SegmentSource`] reads the file.
+pub(super) enum FilePart {
+    /// The scan begins in the buffer.
+    Unneeded,
+    /// For a segment without known corruption.
+    Mapped(MappedSource),
+    /// For a segment marked corrupt.
+    Read(FileSource),
+}
+
+impl ByteSource for SegmentSource {
     fn bytes(&mut self, at: u64, length: usize) -> io::Result<&[u8]> {
-        match self {
-            Self::Mapped(source) => source.bytes(at, length),
-            Self::File(source) => source.bytes(at, length),
+        let missing = || io::ErrorKind::UnexpectedEof.into();
+        match (self.buffered.at(at), &mut self.file) {
+            (Some(batch), _) if covers(batch.at.position, batch.bytes.len(), at, length) => {
+                Ok(within(&batch.bytes, batch.at.position, at, length))
+            }
+            (Some(_), _) | (None, FilePart::Unneeded) => Err(missing()),
+            (None, FilePart::Mapped(source)) => source.bytes(at, length),
+            (None, FilePart::Read(source)) => source.bytes(at, length),
         }
     }
 }

@@ -12,6 +12,7 @@ use highwater_types::limits::MAPPED_SEGMENTS_MAX;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::error::SegmentError;
+use super::write_buffer::WriteBuffers;
 
 /// Each gibibyte that was read through a mapping keeps 2 MiB of page tables, which the kernel cannot reclaim.
 const MAPPED_BYTES_MAX: u64 = 32 << 30;
@@ -41,6 +42,8 @@ pub struct MapBudget {
     open_max: usize,
     clock: AtomicU64,
     state: Mutex<Residents>,
+    /// The memory that the open segments have for batches that are not written yet.
+    pub(crate) write_buffers: Arc<WriteBuffers>,
 }
 
 struct Residents {
@@ -65,7 +68,7 @@ impl MapBudget {
         let open_max = open_max.max(1);
         let limit = limit.clamp(1, open_max);
         let state = Mutex::new(Residents { members: Vec::new(), sweep_at: limit + 1, openings: 0 });
-        Arc::new(Self { limit, open_max, clock: AtomicU64::new(0), state })
+        Arc::new(Self { limit, open_max, clock: AtomicU64::new(0), state, write_buffers: Arc::default() })
     }
 
     /// Creates a node's default budget of [`MAPPED_SEGMENTS_MAX`] open segments.

@@ -39,6 +39,7 @@ impl SegmentedLog {
         below: Offset,
         bytes_max: usize,
     ) -> Result<LogSlices, SegmentError> {
+        self.expect_readers(true);
         let mut out = LogSlices::empty(from);
         let Some(mut view) = self.published.read().view_of(from)? else {
             return Ok(out);

@@ -72,6 +72,10 @@ impl SegmentedLog {
             writer.is_roll_postponed = true;
             return Ok(false);
         }
+        match self.write_buffer() {
+            Err(SegmentError::NoSpace { .. }) => return Ok(false),
+            written => written?,
+        }
         let reserved = self.close_room();
         if reserved == 0 {
             self.seal(writer);
@@ -131,6 +135,7 @@ impl SegmentedLog {
         assert!(!self.has_staged(), "a new segment in {} would cut off staged batches", self.dir.display());
         // Do not create a file on a full disk.
         self.check_free(bytes.max(FIRST_BYTES), usable)?;
+        self.write_buffer()?;
         self.make_directory(writer)?;
         let base = self.next_offset();
         let interval = writer.options.index_interval_bytes;
@@ -170,6 +175,11 @@ impl SegmentedLog {
         writer.span_start = None;
         writer.is_roll_postponed = false;
         Ok(next)
+    }
+
+    /// A sealed segment is whole in its file.
+    fn write_buffer(&self) -> Result<(), SegmentError> {
+        self.active().map_or(Ok(()), |active| active.segment.write_buffer())
     }
 
     /// Creates the partition's directory before the first file is created. Fails if the log is new but the

@@ -107,6 +107,7 @@ impl SegmentScrub {
 
 /// Begins shortly before `from`. The index is only a hint (R6), so any doubt makes the scan begin at the first batch.
 fn scan_from(view: &SegmentView, from: Offset) -> Result<BatchScanner<FileSource>, SegmentError> {
+    view.segment.write_buffer()?;
     let file = view.segment.open_separately()?;
     if from > view.extent.base
         && let Ok(at) = view.segment.floor(&view.extent, &view.runs, Seek::Offset(from))

@@ -4,31 +4,30 @@
 //! [`Extent`](super::extent::Extent) instead. The descriptor, the mapping and the index can be closed and
 //! reopened (see [`MapBudget`]). While there is unsynced data, the descriptor has to stay open.
 //!
-//! Lock order: `index` or `has_sync_failed`, then `resident`.
+//! Lock order: `index` or `has_sync_failed`, then `writing`, then `resident`.
 
 mod index_files;
+mod write;
 
-use std::io::{self, IoSlice};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
-use highwater_types::Offset;
+use highwater_types::{Offset, mutant};
 
+use self::write::Writeback;
 use super::damaged_segments::DamageMark;
 use super::error::SegmentError;
 use super::map_budget::{Evictable, MapBudget};
 use super::sparse_index::SparseIndex;
+use super::write_buffer::WriteBuffer;
 use crate::disk::{CachedFile, Disk, DiskFile, DiskMutex, Mapping};
 
 /// File extensions of a segment's three files.
 pub(crate) const LOG: &str = "log";
 pub(crate) const INDEX: &str = "index";
 pub(crate) const TIME_INDEX: &str = "timeindex";
-
-/// Number of appended bytes after which early writeback starts. Without early writeback, a checkpoint would
-/// write all appended data at once and delay the journal's syncs by hundreds of milliseconds.
-const SEND_BYTES: u64 = 1 << 20;
 
 /// Returns the name of the segment file with this extension.
 pub(crate) fn file_name(base: Offset, extension: &str) -> String {
@@ -68,7 +67,7 @@ pub(crate) struct Durable {
 /// A segment's files and their in-memory state.
 pub(crate) struct Segment {
     disk: Arc<dyn Disk>,
-    dir: PathBuf,
+    log_path: Arc<Path>,
     base: Offset,
     index_interval_bytes: u64,
     budget: Arc<MapBudget>,
@@ -87,8 +86,9 @@ pub(crate) struct Segment {
     /// If so, later syncs cannot be trusted (R2). Locked during each sync of the log file, because the kernel reports a
     /// failure to only one of two concurrent syncs.
     has_sync_failed: DiskMutex<bool>,
-    /// Position up to which writeback of the log file has been started.
-    sent_bytes: AtomicU64,
+    /// Locked during each write to the log file.
+    writing: DiskMutex<Writeback>,
+    buffer: WriteBuffer,
     damage: DamageMark,
 }
 
@@ -116,9 +116,10 @@ impl Segment {
         let index = (durable.size == 0).then(|| SparseIndex::replacing(base));
         Arc::new(Self {
             disk,
-            dir,
+            log_path: dir.join(log_file_name(base)).into(),
             base,
             index_interval_bytes: index_interval_bytes.max(1),
+            buffer: WriteBuffer::new(Arc::clone(&budget.write_buffers)),
             budget,
             index: DiskMutex::new(index),
             resident: DiskMutex::new(Resident::default()),
@@ -128,7 +129,7 @@ impl Segment {
             changes: AtomicU64::new(0),
             synced_changes: AtomicU64::new(0),
             has_sync_failed: DiskMutex::new(false),
-            sent_bytes: AtomicU64::new(durable.size),
+            writing: DiskMutex::new(Writeback::after(durable.size)),
             damage: DamageMark::default(),
         })
     }
@@ -149,7 +150,12 @@ impl Segment {
 
     /// Returns the path of the segment file with this extension.
     pub(crate) fn path(&self, extension: &str) -> PathBuf {
-        self.dir.join(file_name(self.base, extension))
+        self.log_path.with_extension(extension)
+    }
+
+    /// Returns the path of the log file, without building it for each read.
+    pub(super) fn log_path(&self) -> Arc<Path> {
+        Arc::clone(&self.log_path)
     }
 
     /// Creates the log file. An existing file with this name is only a leftover and is replaced.
@@ -192,7 +198,8 @@ impl Segment {
         self.resident.try_lock()?.file.clone()
     }
 
-    /// Opens the log file a second time, without counting it toward the limit on open segments.
+    /// Opens the log file a second time, without counting it toward the limit on open segments. It lacks the buffered
+    /// batches.
     pub(crate) fn open_separately(&self) -> Result<Arc<dyn DiskFile>, SegmentError> {
         let path = self.path(LOG);
         self.disk.open(&path).map_err(|source| SegmentError::io("open", path, source))
@@ -238,25 +245,13 @@ impl Segment {
         Ok(mapping)
     }
 
-    /// Writes `parts` at `position`, which must be after all published data.
-    pub(crate) fn write(
-        self: &Arc<Self>,
-        parts: &mut [IoSlice<'_>],
-        position: u64,
-    ) -> Result<(), SegmentError> {
-        // Incrementing `changes` before the write marks the segment dirty, so its descriptor stays open until a
-        // sync.
-        self.changes.fetch_add(1, Ordering::AcqRel);
-        let file = self.file()?;
-        let result = file.write_all_at(parts, position);
-        self.changes.fetch_add(1, Ordering::AcqRel);
-        // There is only one writer, so `sent_bytes` cannot change concurrently.
-        let sent = self.sent_bytes.load(Ordering::Relaxed);
-        if position.saturating_sub(sent) >= SEND_BYTES {
-            file.start_writeback(sent..position);
-            self.sent_bytes.store(position, Ordering::Relaxed);
-        }
-        result.map_err(|source| SegmentError::io("write", self.path(LOG), source))
+    pub(super) fn buffer(&self) -> &WriteBuffer {
+        &self.buffer
+    }
+
+    /// Returns whether the file is open and the index is in memory. Never blocks.
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.index.try_lock().is_some_and(|index| index.is_some()) && self.file_if_open().is_some()
     }
 
     /// Returns whether there might be unsynced changes. Never blocks. If the index is locked, returns `true`.
@@ -277,6 +272,9 @@ impl Segment {
 
     /// Like [`Segment::sync`], but writes the index without syncing it. The segment stays dirty.
     pub(crate) fn sync_log(self: &Arc<Self>) -> Result<bool, SegmentError> {
+        if !mutant!(BufferUnwritten) {
+            self.write_buffer()?;
+        }
         self.sync_batches()?;
         self.write_index()
     }
@@ -285,7 +283,9 @@ impl Segment {
     pub(crate) fn sync_batches(self: &Arc<Self>) -> Result<(), SegmentError> {
         let mut has_failed = self.has_sync_failed.lock();
         if *has_failed {
-            return Err(SegmentError::Poisoned { directory: self.dir.clone() });
+            return Err(SegmentError::Poisoned {
+                directory: self.log_path.parent().map(Path::to_path_buf).unwrap_or_default(),
+            });
         }
         let changes = self.changes.load(Ordering::Acquire);
         if self.synced_changes.load(Ordering::Acquire) < changes {
@@ -331,8 +331,9 @@ impl Segment {
     }
 
     pub(crate) fn log_is_synced(&self) -> bool {
-        let synced = self.synced_changes.load(Ordering::Acquire);
-        synced >= self.changes.load(Ordering::Acquire)
+        // A write counts as a change before it empties the buffer, so the buffer is looked at first.
+        let (is_written, synced) = (self.buffer.is_empty(), self.synced_changes.load(Ordering::Acquire));
+        is_written && synced >= self.changes.load(Ordering::Acquire)
     }
 
     fn touch(&self) {
@@ -380,6 +381,8 @@ impl Evictable for Segment {
 
     fn sync_and_close(&self) -> Result<(), SegmentError> {
         let Some(mut has_failed) = self.has_sync_failed.try_lock() else { return Ok(()) };
+        let Some(mut writeback) = self.writing.try_lock() else { return Ok(()) };
+        self.write_to_open_file(&mut writeback);
         let Some(mut resident) = self.resident.try_lock() else { return Ok(()) };
         let Some(file) = &resident.file else { return Ok(()) };
         let changes = self.changes.load(Ordering::Acquire);
@@ -387,12 +390,8 @@ impl Evictable for Segment {
             *has_failed = true;
             return Err(SegmentError::io("sync", self.path(LOG), source));
         }
-        // An odd count means that a write in progress is using the descriptor.
-        if changes.is_multiple_of(2) && self.changes.load(Ordering::Acquire) == changes {
-            self.synced_changes.fetch_max(changes, Ordering::AcqRel);
-            resident.file = None;
-            resident.mapping = None;
-        }
+        self.synced_changes.fetch_max(changes, Ordering::AcqRel);
+        (resident.file, resident.mapping) = (None, None);
         Ok(())
     }
 }

@@ -8,13 +8,14 @@ use highwater_records::{Batch, StampedBatch};
 use highwater_types::{Offset, RaftIndex, Term};
 
 use super::batch_scanner::{BatchLocation, BatchScanner, ScannedBatch};
-use super::byte_source::{AnySource, FileSource, MappedSource, Wait};
+use super::byte_source::{FilePart, FileSource, MappedSource, SegmentSource, Wait};
 use super::error::{Damage, SegmentError};
 use super::extent::Extent;
 use super::log_slices::LogSlices;
 use super::run_table::Run;
 use super::segment_file::{LOG, Segment};
 use super::sparse_index::Seek;
+use super::write_buffer::Buffered;
 use crate::disk::{DiskFile, Mapping};
 
 /// A worker itself reads only this far from the end of a segment, because it then has to compute the checksums. That
@@ -31,17 +32,19 @@ pub(crate) struct SegmentView {
 
 /// A scan of a view. It reads through the mapping or, if the segment is marked corrupt, with pread.
 pub(crate) struct ViewScan {
-    pub(crate) scanner: BatchScanner<AnySource>,
-    /// `None` if the segment is marked corrupt.
+    pub(crate) scanner: BatchScanner<SegmentSource>,
+    /// `None` if the segment is marked corrupt, or if the scan begins in the write buffer.
     mapping: Option<Arc<dyn Mapping>>,
+    buffered: Buffered,
 }
 
 impl ViewScan {
-    /// Returns the bytes of a scanned batch, as a slice of the mapping or as a copy.
+    /// Returns the bytes of a scanned batch, from the write buffer, as a slice of the mapping, or as a copy.
     fn slice(&mut self, batch: &ScannedBatch) -> Result<Bytes, SegmentError> {
-        match &self.mapping {
-            Some(mapping) => Ok(Arc::clone(mapping).slice(batch.at.position..batch.end())),
-            None => self.scanner.copy(batch),
+        match (self.buffered.at(batch.at.position), &self.mapping) {
+            (Some(buffered), _) => Ok(buffered.bytes.clone()),
+            (None, Some(mapping)) => Ok(Arc::clone(mapping).slice(batch.at.position..batch.end())),
+            (None, None) => self.scanner.copy(batch),
         }
     }
 
@@ -58,10 +61,14 @@ impl SegmentView {
     /// contradicts the index, rebuilds the index. Returns an error if the header itself turns out to be
     /// corrupt.
     pub(crate) fn scan_from(&self, seek: Seek) -> Result<ViewScan, SegmentError> {
+        let buffered = self.segment.buffer().batches();
+        if let Some(at) = buffered.floor(seek).filter(|at| at.position < self.extent.size) {
+            return Ok(self.scan(FilePart::Unneeded, None, buffered, at));
+        }
         if self.wait == Wait::Never {
             let would_block =
                 || SegmentError::io("read", self.segment.path(LOG), io::ErrorKind::WouldBlock.into());
-            return self.scan_in_memory(seek).ok_or_else(would_block);
+            return self.scan_in_memory(seek, buffered).ok_or_else(would_block);
         }
         let is_damaged = self.segment.damage().is_set();
         let at = match self.segment.floor(&self.extent, &self.runs, seek) {
@@ -81,20 +88,19 @@ impl SegmentView {
         self.scan_at(at)
     }
 
-    fn scan_in_memory(&self, seek: Seek) -> Option<ViewScan> {
-        let Extent { size, next, sealed, .. } = self.extent;
+    fn scan_in_memory(&self, seek: Seek, buffered: Buffered) -> Option<ViewScan> {
+        let (size, sealed) = (buffered.written_of(self.extent.size), self.extent.sealed);
         let is_recent = |at: &BatchLocation| at.position < size && size - at.position <= RECENT_BYTES_MAX;
         let at = self.segment.floor_in_memory(seek).filter(is_recent)?;
         let mapping = self.segment.mapping_if_open(size, sealed)?;
         if self.segment.damage().is_set() || !mapping.is_in_memory(at.position..size) {
             return None;
         }
-        let source = AnySource::Mapped(MappedSource::new(Arc::clone(&mapping), size, Wait::Never));
-        let mut scanner =
-            BatchScanner::new(source, self.segment.path(LOG), size, Some(next), self.runs.clone(), at);
+        let file = FilePart::Mapped(MappedSource::new(Arc::clone(&mapping), size, Wait::Never));
+        let mut scan = self.scan(file, Some(mapping), buffered, at);
         // The index may be wrong, and rebuilding it needs the disk.
-        scanner.peek().ok()?;
-        Some(ViewScan { scanner, mapping: Some(mapping) })
+        scan.scanner.peek().ok()?;
+        Some(scan)
     }
 
     /// Reads whole batches, starting with the one that contains `from`, up to `below`. The first batch is
@@ -124,14 +130,15 @@ impl SegmentView {
             }
             scan.scanner.next()?;
             scan.scanner.verify_checksum(&batch)?;
-            if out.is_empty() {
-                start = batch.at.position;
+            match scan.buffered.at(batch.at.position) {
+                Some(buffered) => out.slices.push(buffered.bytes.clone()),
+                None if out.is_empty() => (start, end) = (batch.at.position, batch.end()),
+                None => end = batch.end(),
             }
-            end = batch.end();
             out.count(header);
         }
-        if let Some(mapping) = scan.mapping.filter(|_| !out.is_empty()) {
-            out.slices.push(mapping.slice(start..end));
+        if let Some(mapping) = scan.mapping.filter(|_| start < end) {
+            out.slices.insert(0, mapping.slice(start..end));
         }
         Ok(out)
     }
@@ -167,7 +174,7 @@ impl SegmentView {
     pub(crate) fn scan_file(&self, file: Arc<dyn DiskFile>, at: BatchLocation) -> BatchScanner<FileSource> {
         let Extent { size, next, .. } = self.extent;
         let source = FileSource::new(file, size);
-        BatchScanner::new(source, self.segment.path(LOG), size, Some(next), self.runs.clone(), at)
+        BatchScanner::new(source, self.segment.log_path(), size, Some(next), self.runs.clone(), at)
     }
 
     /// Creates an error that reports corruption at this position in the log file.
@@ -180,20 +187,33 @@ impl SegmentView {
     }
 
     fn scan_at(&self, at: BatchLocation) -> Result<ViewScan, SegmentError> {
-        let Extent { size, next, sealed, .. } = self.extent;
-        let (source, mapping) = if self.segment.damage().is_set() {
-            (AnySource::File(FileSource::new(self.segment.file()?, size)), None)
+        let buffered = self.segment.buffer().batches();
+        let size = buffered.written_of(self.extent.size);
+        let (file, mapping) = if self.segment.damage().is_set() {
+            (FilePart::Read(FileSource::new(self.segment.file()?, size)), None)
         } else {
-            let mapping = self.segment.mapping(size, sealed)?;
-            (AnySource::Mapped(MappedSource::new(Arc::clone(&mapping), size, Wait::ForDisk)), Some(mapping))
+            let mapping = self.segment.mapping(size, self.extent.sealed)?;
+            (FilePart::Mapped(MappedSource::new(Arc::clone(&mapping), size, Wait::ForDisk)), Some(mapping))
         };
+        Ok(self.scan(file, mapping, buffered, at))
+    }
+
+    fn scan(
+        &self,
+        file: FilePart,
+        mapping: Option<Arc<dyn Mapping>>,
+        buffered: Buffered,
+        at: BatchLocation,
+    ) -> ViewScan {
+        let (Extent { size, next, .. }, source) =
+            (self.extent, SegmentSource { file, buffered: buffered.clone() });
         let scanner =
-            BatchScanner::new(source, self.segment.path(LOG), size, Some(next), self.runs.clone(), at);
-        Ok(ViewScan { scanner, mapping })
+            BatchScanner::new(source, self.segment.log_path(), size, Some(next), self.runs.clone(), at);
+        ViewScan { scanner, mapping, buffered }
     }
 }
 
-/// Like [`SegmentView::read`], for a segment marked corrupt.
+/// Like [`SegmentView::read`], for a scan without a mapping.
 fn read_checked(
     scan: &mut ViewScan,
     from: Offset,

@@ -8,6 +8,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use highwater_types::limits::BATCH_BYTES_MAX;
 use highwater_types::{Offset, RaftIndex, Term, TimestampMs};
@@ -81,6 +82,8 @@ pub struct SegmentedLog {
     pub(crate) room: Mutex<Room>,
     pub(crate) published: RwLock<Published>,
     pub(crate) staging: Mutex<Staging>,
+    /// See [`SegmentedLog::expect_readers`].
+    pub(super) has_readers: AtomicBool,
 }
 
 /// State used only by the writer.
@@ -234,6 +237,7 @@ impl SegmentedLog {
             room: Mutex::default(),
             published,
             staging: Mutex::default(),
+            has_readers: AtomicBool::new(false),
         }
     }
 
@@ -245,6 +249,12 @@ impl SegmentedLog {
     pub fn set_options(&self, options: SegmentOptions) {
         options.check();
         self.writer.lock().options = options;
+    }
+
+    /// Says whether new batches should stay in the page cache. Otherwise, only the newest mebibytes do. A read by offset
+    /// also sets this.
+    pub fn expect_readers(&self, are_expected: bool) {
+        self.has_readers.store(are_expected, Relaxed);
     }
 
     /// Limits the size of segments by the log's share of the disk.

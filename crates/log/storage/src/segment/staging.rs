@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use highwater_types::{FilePosition, Offset, RaftIndex, Term, mutant};
 
-use super::append_batches::{Append, io_slices, total_bytes};
+use super::append_batches::{Append, total_bytes};
 use super::error::SegmentError;
 use super::roll::SEGMENT_OFFSETS_MAX;
 use super::segment_file::Segment;
@@ -76,7 +76,7 @@ impl SegmentedLog {
     /// [`staged_end`](Self::staged_end) and them. Returns `None` if they do not belong into this segment, or cannot be
     /// written now. Blocks on disk I/O.
     pub(crate) fn stage(&self, earlier: &[Append<'_>], batches: &[Append<'_>]) -> Option<StagedBatches> {
-        // The whole journal waits for this call, and the writer may be rebuilding an index.
+        // The group's acknowledgements wait for this call, and the writer may be rebuilding an index.
         let mut writer = self.writer.try_lock_patiently().filter(|writer| !writer.read_only)?;
         let active = self.active().filter(|active| !active.segment.damage().is_set())?;
         let (first, extent) = (batches.first()?, active.extent);
@@ -95,6 +95,8 @@ impl SegmentedLog {
         }
         let position = match first.batch.base_offset() < extent.next {
             true => {
+                // The pointers lead into the file.
+                active.segment.write_buffer().ok()?;
                 let position = self.position_of(&active, first.batch.base_offset())?;
                 if !new.is_empty() {
                     self.write_staged(&mut writer, &active, &new)?;
@@ -136,7 +138,7 @@ impl SegmentedLog {
             return None;
         }
         self.grow(writer, active, end - extent.size, FreeSpace::AboveReserve).ok()?;
-        active.segment.write(&mut io_slices(new), start).ok()?;
+        self.write(active, new, start).ok()?;
         let mut end = start;
         self.staging.lock().0.extend(new.iter().map(|&Append { batch, index, term }| {
             end += batch.size_in_bytes() as u64;

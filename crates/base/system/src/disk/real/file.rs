@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::Root;
 use super::mapping::RealMapping;
-use super::writeback::OpenFile;
+use super::writeback::{Afterwards, OpenFile};
 use crate::disk::blocking::assert_may_block;
 use crate::disk::error::failed;
 use crate::disk::{DiskFile, Mapping};
@@ -94,7 +94,11 @@ impl DiskFile for RealFile {
     }
 
     fn start_writeback(&self, range: Range<u64>) {
-        self.root.writeback(&self.open, &range);
+        self.root.writeback(&self.open, &range, Afterwards::Keep);
+    }
+
+    fn drop_from_cache(&self, range: Range<u64>) {
+        self.root.writeback(&self.open, &range, Afterwards::Drop);
     }
 
     fn map(&self, length: u64) -> io::Result<Arc<dyn Mapping>> {

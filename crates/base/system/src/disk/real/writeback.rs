@@ -48,20 +48,41 @@ impl OpenFile {
 
     fn writeback(&self, start: impl FnOnce(&File) -> Result<(), Errno>) {
         // If the lock is held, there is nothing to do: a sync is running, and it writes all pages anyway.
-        let Some(mut failed) = self.failed.try_lock() else { return };
-        match start(&self.file) {
-            // Ignore unsupported calls and temporary failures, because the pages stay dirty until the next
-            // sync.
-            Ok(()) | Err(Errno::NOSYS | Errno::PERM | Errno::NOMEM) => {}
-            Err(error) => *failed = Some(error),
+        if let Some(mut failed) = self.failed.try_lock() {
+            *failed = failed.or(start(&self.file).err().filter(may_have_lost_pages));
+        }
+    }
+
+    fn drop_from_cache(&self, range: &Range<u64>) {
+        // The kernel would otherwise start the writeback itself, and tell nobody if that fails.
+        let mut failed = self.failed.lock();
+        let started = os::start_writeback(&self.file, range);
+        *failed = failed.or(started.err().filter(may_have_lost_pages));
+        drop(failed);
+        if started.is_ok() {
+            os::drop_from_cache(&self.file, range);
         }
     }
 }
 
+/// After an unsupported call or a temporary failure, the pages stay dirty until the next sync.
+fn may_have_lost_pages(error: &Errno) -> bool {
+    !matches!(*error, Errno::NOSYS | Errno::PERM | Errno::NOMEM)
+}
+
+/// What becomes of the pages of a range in the page cache.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Afterwards {
+    Keep,
+    Drop,
+}
+
+type Request = (Arc<OpenFile>, Range<u64>, Afterwards);
+
 /// Handle to the writeback thread, which exits when the handle is dropped.
 #[derive(Debug)]
 pub(super) struct Writeback {
-    requests: SyncSender<(Arc<OpenFile>, Range<u64>)>,
+    requests: SyncSender<Request>,
 }
 
 impl Writeback {
@@ -72,16 +93,19 @@ impl Writeback {
     }
 
     /// Requests writeback of the whole pages in `range`. Never blocks.
-    pub(super) fn request(&self, file: &Arc<OpenFile>, range: &Range<u64>) {
+    pub(super) fn request(&self, file: &Arc<OpenFile>, range: &Range<u64>, afterwards: Afterwards) {
         let whole = |position: u64| position - position % PAGE_BYTES;
         // Ignore a full queue, because the next sync writes the pages anyway.
-        let _ = self.requests.try_send((Arc::clone(file), whole(range.start)..whole(range.end)));
+        let _ = self.requests.try_send((Arc::clone(file), whole(range.start)..whole(range.end), afterwards));
     }
 }
 
-fn run(waiting: &Receiver<(Arc<OpenFile>, Range<u64>)>) {
-    for (file, range) in waiting {
-        file.writeback(|file| os::start_writeback(file, &range));
+fn run(waiting: &Receiver<Request>) {
+    for (file, range, afterwards) in waiting {
+        match afterwards {
+            Afterwards::Keep => file.writeback(|file| os::start_writeback(file, &range)),
+            Afterwards::Drop => file.drop_from_cache(&range),
+        }
     }
 }
 

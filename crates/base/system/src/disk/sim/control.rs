@@ -74,6 +74,11 @@ impl SimDisk {
     pub fn op_count(&self) -> u64 {
         self.state.lock().operations
     }
+
+    /// Returns the number of bytes that the page cache has been asked to free.
+    pub fn uncached_bytes(&self) -> u64 {
+        self.state.lock().uncached_bytes
+    }
 }
 
 /// Fault injection. A fault for a path affects every file that was created or opened at that path, even after

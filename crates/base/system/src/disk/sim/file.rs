@@ -98,6 +98,12 @@ impl DiskFile for SimFile {
         state.write(self.0.inode, &self.0.path, &bytes, position).map_err(|error| self.0.failed("write", error))
     }
 
+    fn drop_from_cache(&self, range: Range<u64>) {
+        if let Ok(mut state) = self.0.read("free the pages of") {
+            state.uncached_bytes += range.end - range.start;
+        }
+    }
+
     fn allocate(&self, length: u64) -> io::Result<()> {
         let operation = "allocate space for";
         let mut state = self.0.change(operation)?;

@@ -50,6 +50,7 @@ pub(super) struct State {
     pub(super) mount: u64,
     /// Number of mutating operations so far.
     pub(super) operations: u64,
+    pub(super) uncached_bytes: u64,
     /// Value of `operations` at which the power goes off.
     pub(super) cut_at: Option<u64>,
     /// Whether some files may have lost their last name. Only then does `forget_unreachable` have to look for
@@ -73,6 +74,7 @@ impl State {
             boot: 0,
             mount: 0,
             operations: 0,
+            uncached_bytes: 0,
             cut_at: None,
             has_orphans: false,
         }

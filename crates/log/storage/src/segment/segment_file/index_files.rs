@@ -12,7 +12,7 @@ use highwater_types::{Offset, TimestampMs};
 
 use super::{INDEX, LOG, Segment, TIME_INDEX};
 use crate::FreeSpace;
-use crate::disk::{DiskFile, is_no_space};
+use crate::disk::{DiskFile, blocking_in_place, is_no_space};
 use crate::segment::batch_scanner::{BatchLocation, BatchScanner};
 use crate::segment::byte_source::FileSource;
 use crate::segment::disk_space::no_space;
@@ -32,7 +32,7 @@ impl Segment {
     ) -> Result<T, SegmentError> {
         let mut index = self.index.lock();
         if index.is_none() {
-            *index = Some(self.load_index(extent, runs)?);
+            *index = Some(blocking_in_place(|| self.load_index(extent, runs))?);
         }
         let index = index.get_or_insert_with(|| SparseIndex::empty(self.base));
         let found = look(index);
@@ -145,6 +145,7 @@ impl Segment {
         extent: &Extent,
         runs: &[Run],
     ) -> Result<usize, SegmentError> {
+        self.write_buffer()?;
         let (at, mut newest) = index.last();
         let source = FileSource::new(self.file()?, extent.size);
         let mut scanner =
