@@ -187,13 +187,17 @@ pub enum Mutant {
     KeyIgnoresInFlight,
     /// A queued write stops watching its keys when its caller goes away.
     KeyWatchEndsWithCaller,
+    /// A group's votes and truncations overtake its direct write (R15).
+    StagingOvertaken,
+    /// A checkpoint does not wait for the direct writes that are under way (R12).
+    BarrierSkipsStaging,
     /// A checkpoint lists batches that are only in the write buffer (R12).
     BufferUnwritten,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 87] = [
+    pub const ALL: [Self; 89] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::AppliedPastDurable,
@@ -280,6 +284,8 @@ impl Mutant {
         Self::DeletionWaitsForRoom,
         Self::KeyIgnoresInFlight,
         Self::KeyWatchEndsWithCaller,
+        Self::StagingOvertaken,
+        Self::BarrierSkipsStaging,
         Self::BufferUnwritten,
     ];
 }

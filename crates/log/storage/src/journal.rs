@@ -5,9 +5,9 @@
 //!
 //! | stage | file |
 //! | --- | --- |
-//! | submit: a Raft group queues frames | `submission.rs` |
+//! | submit: a Raft group queues frames | `submission.rs`, with `queue.rs` |
+//! | bypass: other threads write large record batches to their segments, and leave pointers | `direct_writes.rs` |
 //! | batch: the commit loop groups queued submissions into one commit batch | `commit_batch.rs` |
-//! | bypass: large record batches go to their segments, and leave pointers | `direct_writes.rs` |
 //! | write: one vectored write appends the commit batch to the journal file | `write.rs`, with `compression.rs` |
 //! | sync: one `fdatasync` makes it durable | `sync.rs` |
 //! | complete: the callbacks of the submissions run in order | `completions.rs` |
@@ -15,7 +15,7 @@
 //! With `durability=memory`, a submission is acknowledged after the write, before the sync. Batching needs no timer,
 //! because submissions for the next commit batch accumulate in the queue while the disk syncs the current one.
 //!
-//! Only the commit loop writes, so the order of its steps gives these guarantees:
+//! Only the commit loop writes the journal, so the order of its steps gives these guarantees:
 //! - The log sequence numbers (LSNs) of commit batches have no gaps. `write.rs` asserts that `durable ≤ written`.
 //! - Completions of a Raft group run in submission order (R15).
 //! - A failed write or sync ends the loop: all pending and later submissions fail, and nothing more is written (R2).
@@ -24,18 +24,21 @@
 
 mod backlog;
 mod batch_pointer;
+mod checksum;
 mod commit_batch;
 mod commit_loop;
 mod completions;
 mod compression;
 mod current_file;
 mod direct_writes;
+mod disk_rate;
 mod error;
 pub mod file_name;
 pub mod frame;
 mod metrics;
 mod options;
 mod position;
+mod queue;
 mod recovery_file;
 pub mod scan;
 mod space;
@@ -67,8 +70,8 @@ pub(crate) use submission::completion;
 use self::commit_loop::Running;
 use self::completions::Completions;
 use self::metrics::JournalMetrics;
+use self::queue::SubmissionQueue;
 use self::space::JournalSpace;
-use self::submission::SubmissionQueue;
 
 /// A running journal.
 pub struct Journal {
@@ -151,7 +154,7 @@ impl Journal {
 
     pub(crate) fn delay(&self) -> DiskDelay {
         let delay = self.metrics.timing.delay();
-        DiskDelay { stalled: delay.stalled.max(self.space.busy_for()), ..delay }
+        DiskDelay { stalled: delay.stalled.max(self.space.busy_for()).max(self.queue.stalled_for()), ..delay }
     }
 
     pub(crate) fn metrics(&self) -> &JournalMetrics {

@@ -1,99 +1,19 @@
 //! Tests record batches that bypass the journal (R26 to R28). `store_power_cuts.rs` also crashes them at random points.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use bytes::Bytes;
 use highwater_storage::disk::{Disk, SimDisk};
 use highwater_storage::inspect::inspect;
 use highwater_storage::journal::JournalOptions;
-use highwater_storage::{
-    Durability, LogId, LostBatch, NewPayload, RaftLog, RaftLogSnapshot, Store, StoreOptions, layout,
-};
+use highwater_storage::{Durability, LostBatch, NewPayload, RaftLogSnapshot, Store, StoreOptions, layout};
 use highwater_types::RaftIndex;
 use highwater_types::limits::DISK_RESERVE_BYTES;
 
+use crate::support::one_group::*;
 use crate::support::*;
-
-/// With the small journal of these tests, a commit is large from 256 bytes on.
-const LARGE: usize = 3000;
-const SMALL: usize = 20;
-const SEGMENT_BYTES: u64 = 20_000;
-/// A power cut keeps or loses each unsynced page by chance.
-const SEEDS: u64 = 20;
-
-/// A store with one group, whose first segment exists.
-struct Node {
-    disk: SimDisk,
-    random: Seeded,
-    store: Arc<Store>,
-    log: Arc<RaftLog>,
-    failures: Arc<AtomicUsize>,
-    /// The entries that a restart must find.
-    acknowledged: Vec<(LogId, Bytes)>,
-}
-
-impl Node {
-    fn new(seed: u64) -> Self {
-        let node = Self::without_direct_writes(seed, Durability::Fsync);
-        node.store.allow_direct_writes();
-        node
-    }
-
-    fn without_direct_writes(seed: u64, durability: Durability) -> Self {
-        let (disk, random, (options, failures)) =
-            (SimDisk::new(seed), Seeded::new(seed), options(small_journal()));
-        let store = Store::open(Arc::new(disk.for_process()), &options, &random).unwrap();
-        let log = store.create_group(partition(1), group_options(durability, SEGMENT_BYTES)).unwrap();
-        log.install(Box::new(Chain::default())).unwrap();
-        drop(log.reserve(SMALL).unwrap());
-        Self { disk, random, store, log, failures, acknowledged: Vec::new() }
-    }
-
-    /// Queues the next entry, and returns a future for its acknowledgement.
-    fn submit(&self, term: u64, bytes: usize) -> impl Future<Output = Result<(LogId, Bytes), String>> + use<> {
-        let index = self.log.bounds().1.map_or(0, |last| last.index.0 + 1);
-        let (sender, receiver) = tokio::sync::oneshot::channel();
-        let entry = new_entry(term, index, NewPayload::Proposed(batch(&self.random, bytes)));
-        self.log.append([entry], move |result| drop(sender.send(result))).unwrap();
-        let entry = self.log.entry(RaftIndex(index)).unwrap();
-        async move {
-            receiver.await.unwrap().map_err(|error| error.to_string())?;
-            Ok((entry.id, payload_bytes(&entry.payload)))
-        }
-    }
-
-    /// Returns whether the batch has bypassed the journal.
-    async fn append(&mut self, term: u64, bytes: usize) -> Result<bool, String> {
-        let before = self.store.metrics().direct_bytes;
-        let entry = self.submit(term, bytes).await?;
-        self.acknowledged.push(entry);
-        Ok(self.store.metrics().direct_bytes > before)
-    }
-
-    fn apply_all(&self) -> Result<(), String> {
-        apply_to(&self.log, self.log.bounds().1.unwrap().index.0)
-    }
-
-    fn restart(&self) -> Arc<RaftLog> {
-        self.disk.crash();
-        open(self.disk.for_process(), &self.random).unwrap().group(partition(1)).unwrap()
-    }
-
-    /// The second start finds only the copies that the first one has made.
-    fn assert_survives_power_cuts(&self, what: &str) {
-        for _ in 0..2 {
-            let seen = look(&self.restart());
-            assert_eq!(seen.quarantine, None, "{what}");
-            assert!(seen.entries.starts_with(&self.acknowledged), "{what}: the log ends at {:?}", seen.last);
-        }
-    }
-}
-
-fn first_segment() -> PathBuf {
-    layout::group_directory(partition(1)).join(format!("{:020}.log", 0))
-}
 
 #[tokio::test]
 async fn only_large_synced_batches_bypass_the_journal_and_only_once_allowed() {
@@ -134,6 +54,47 @@ async fn batches_that_are_applied_before_they_are_stored_bypass_the_journal_too(
             node.acknowledged.push(entry.await.unwrap());
         }
         assert!(node.store.metrics().direct_bytes > 2 * LARGE as u64 - 100);
+        node.assert_survives_power_cuts(&format!("seed {seed}"));
+    }
+}
+
+/// Queues a large batch, and returns while its segment's sync is under way. That takes a second, and later syncs no time.
+async fn begin_slow_direct_write(node: &Node) -> impl Future<Output = Result<Acknowledged, String>> + use<> {
+    node.log.sync().await.unwrap();
+    node.disk.set_sync_delay(1000..1001);
+    let pending = node.submit(1, LARGE);
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    assert!(node.disk.read_cached(first_segment()).unwrap().len() > LARGE / 2, "the batch is staged");
+    node.disk.set_sync_delay(1..2);
+    pending
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_groups_do_not_wait_for_a_direct_write_and_its_own_group_does() {
+    let mut node = Node::new(1);
+    let other = node.store.create_group(partition(2), group_options(Durability::Fsync, SEGMENT_BYTES)).unwrap();
+    let (large, began) = (begin_slow_direct_write(&node).await, tokio::time::Instant::now());
+    let small = node.submit(1, SMALL);
+    append(&other, vec![new_entry(1, 0, NewPayload::Proposed(batch(&node.random, SMALL)))]).await.unwrap();
+    save_vote(&other, 2).await.unwrap();
+    assert!(began.elapsed() < Duration::from_millis(10), "{:?}", began.elapsed());
+
+    save_vote(&node.log, 2).await.unwrap();
+    assert!(began.elapsed() > Duration::from_millis(900), "the vote has overtaken the batch");
+    node.acknowledged.extend([large.await.unwrap(), small.await.unwrap()]);
+    node.assert_survives_power_cuts("");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_checkpoint_waits_for_the_direct_write_of_an_entry_that_it_lists() {
+    for seed in 0..SEEDS {
+        let mut node = Node::new(seed);
+        let (large, began) = (begin_slow_direct_write(&node).await, tokio::time::Instant::now());
+        // A majority can commit an entry without this replica.
+        node.apply_all().unwrap();
+        node.store.checkpoint().await.unwrap();
+        assert!(began.elapsed() > Duration::from_millis(900), "the checkpoint has overtaken the batch");
+        node.acknowledged.push(large.await.unwrap());
         node.assert_survives_power_cuts(&format!("seed {seed}"));
     }
 }
@@ -260,7 +221,8 @@ async fn damage_to_the_only_copy_is_never_taken_for_the_end_and_another_copy_men
         // The batch's own checksum does not cover its offset.
         |disk, file| disk.flip_bit(file, 7, 0).unwrap(),
         |disk, file| disk.truncate(file, LARGE as u64).unwrap(),
-        |disk, file| disk.remove_file(file).unwrap(),
+        // Without the sync, the power cut could bring the file back.
+        |disk, file| disk.remove_file(file).and_then(|()| disk.sync_dir(file.parent().unwrap())).unwrap(),
     ];
     for damage in damages {
         let mut node = Node::new(1);

@@ -32,7 +32,8 @@ fn run(seed: u64) -> (u64, u64) {
         }
     }
     let _announce = Announce(seed);
-    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
         let mut workload = Workload::new(seed);
         workload.reopen(Death::Killed).await;

@@ -135,7 +135,9 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         Mutant::AckBeforeFsync | Mutant::FlushReordered => vec![FaultKind::Blackout, FaultKind::SlowDisk],
         Mutant::AppliedPastDurable
         | Mutant::SegmentsUnsynced
-        | Mutant::BufferUnwritten => {
+        | Mutant::BufferUnwritten
+        | Mutant::BarrierSkipsStaging
+        | Mutant::StagingOvertaken => {
             vec![FaultKind::Blackout, FaultKind::PowerCut, FaultKind::CutInWrite, FaultKind::SlowDisk]
         }
         Mutant::AckBeforeMajority => vec![FaultKind::Isolate, FaultKind::Kill],

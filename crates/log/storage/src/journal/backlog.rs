@@ -28,6 +28,8 @@ pub(crate) struct Backlog {
     requested: Totals,
     /// Entries that were not applied when the newest durable checkpoint was captured.
     tail_bytes: u64,
+    /// Direct writes whose pointers are not written yet.
+    staged_bytes: u64,
     /// Bytes that the reserve lets a start copy.
     covered_bytes: u64,
     /// Largest backlog of the recent checkpoints. It decays with each.
@@ -69,6 +71,7 @@ impl Backlog {
             durable: none,
             requested: none,
             tail_bytes: 0,
+            staged_bytes: 0,
             covered_bytes: options.start_reserve_bytes(),
             peak_bytes: 0,
             spacing_bytes: 0,
@@ -97,7 +100,19 @@ impl Backlog {
 
     /// Returns whether a start could copy another direct write. An eighth is left for that, and for the ends of files.
     pub(super) fn has_reserve(&self) -> bool {
-        self.bytes() <= self.covered_bytes / 8 * 7
+        self.bytes() + self.staged_bytes <= self.covered_bytes / 8 * 7
+    }
+
+    /// Counts a direct write until its pointers are written. Returns false if a start could not copy it.
+    pub(super) fn try_stage(&mut self, bytes: u64) -> bool {
+        let has_reserve = self.has_reserve();
+        self.staged_bytes += if has_reserve { bytes } else { 0 };
+        has_reserve
+    }
+
+    /// Stops counting bytes that go to the journal after all.
+    pub(super) fn unstage(&mut self, bytes: u64) {
+        self.staged_bytes -= bytes;
     }
 
     /// Returns whether producers must wait for a checkpoint. Their batches would otherwise go through the journal, and
@@ -127,6 +142,7 @@ impl Backlog {
     /// Returns whether a checkpoint has become due. `recycling` is the generation of the current file, if a checkpoint
     /// should recycle the files before it.
     pub(super) fn note_written(&mut self, written: Totals, recycling: Option<u64>) -> bool {
+        self.unstage(written.direct_bytes - self.written.direct_bytes);
         self.written = written;
         let JournalOptions { file_bytes, checkpoint_bytes, .. } = self.options;
         let (bytes, spacing) = (written.bytes - self.requested.bytes, self.spacing_bytes());

@@ -12,6 +12,7 @@ use bytes::{Buf, BufMut, Bytes};
 use highwater_records::{Batch, StampedBatch};
 use highwater_types::{FilePosition, Offset, RaftGroupId};
 
+use super::checksum;
 use crate::disk::Disk;
 use crate::layout;
 use crate::segment::log_file_name;
@@ -35,13 +36,12 @@ pub struct BatchPointer {
 
 impl BatchPointer {
     pub(super) fn to(batch: &StampedBatch, segment: Offset, position: FilePosition) -> Self {
-        let (head, body) = batch.parts();
         Self {
             segment,
             position,
             next_offset: batch.next_offset(),
             len: u32::try_from(batch.size_in_bytes()).expect("limits keep a batch below 4 GiB"),
-            crc: crc32c::crc32c_append(crc32c::crc32c(head), body),
+            crc: checksum::append_batch(0, batch),
         }
     }
 

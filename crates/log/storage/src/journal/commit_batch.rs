@@ -1,59 +1,73 @@
-//! Stage 2, batch: selects the submissions to write and sync together.
+//! Stage 3, batch: selects the submissions to write and sync together.
 
 use std::collections::BTreeSet;
 
 use highwater_types::RaftGroupId;
 
+use super::direct_writes::DirectWriter;
+use super::error::JournalError;
 use super::frame::Frame;
-use super::submission::{Submission, SubmissionQueue};
+use super::queue::SubmissionQueue;
+use super::submission::Submission;
 
 /// Submissions from any number of Raft groups, appended to the journal in one write.
+#[derive(Default)]
 pub(super) struct CommitBatch {
     submissions: Vec<Submission>,
+    /// Bytes that have gone to the segments instead.
+    pub(super) bypassed: usize,
 }
 
 /// Result of polling the queue.
 pub(super) enum Next {
     Batch(CommitBatch),
-    /// The queue is empty.
+    /// No submission is due.
     Idle,
     /// The queue is empty and closed.
     Closed,
 }
 
 impl CommitBatch {
-    /// Takes the oldest submissions from the queue, up to a total of `bytes_max`. The first
-    /// submission may exceed the limit.
-    pub(super) fn next(queue: &SubmissionQueue, bytes_max: u64) -> Next {
+    /// Starts the direct writes that are worthwhile. Then takes the oldest submissions from the queue, up to a total of
+    /// `bytes_max`. The first submission may exceed the limit.
+    ///
+    /// # Errors
+    /// Returns the error of a direct write that has failed.
+    pub(super) fn next(
+        queue: &SubmissionQueue,
+        direct: &DirectWriter,
+        bytes_max: u64,
+    ) -> Result<Next, JournalError> {
         let mut queued = queue.lock();
-        let mut submissions = Vec::new();
-        let mut bytes = 0;
-        while let Some(next) = queued.next_due() {
-            bytes += next.len() as u64;
-            if !submissions.is_empty() && bytes > bytes_max {
-                break;
-            }
-            submissions.extend(queued.submissions.pop_front());
+        queued.failure.clone().map_or(Ok(()), Err)?;
+        if queued.is_closed() {
+            return Ok(Next::Closed);
         }
-        match (submissions.is_empty(), queued.is_closing) {
-            (false, _) => Next::Batch(Self { submissions }),
-            (true, false) => Next::Idle,
-            (true, true) => Next::Closed,
+        if queued.is_plugged {
+            return Ok(Next::Idle);
         }
+        let lined_up = direct.line_up(&mut queued);
+        let (mut batch, mut bytes) = (Self::default(), 0);
+        while let Some(next) = queued.due.pop_front_if(|next| {
+            bytes += next.submission.len() as u64;
+            batch.submissions.is_empty() || bytes <= bytes_max
+        }) {
+            batch.bypassed += next.bypassed.unwrap_or(0);
+            batch.submissions.push(next.submission);
+        }
+        batch.submissions.extend(std::iter::from_fn(|| queued.pop_barrier()));
+        drop(queued);
+        direct.start(lined_up);
+        Ok(if batch.submissions.is_empty() { Next::Idle } else { Next::Batch(batch) })
     }
 
-    /// Returns whether the batch contains any frames. A submission without frames only waits for all earlier
-    /// submissions to complete.
+    /// Returns whether the batch contains any frames. A submission without frames only waits for earlier ones.
     pub(super) fn has_frames(&self) -> bool {
         self.submissions.iter().any(|submission| !submission.frames.is_empty())
     }
 
     pub(super) fn frames(&self) -> impl Iterator<Item = &Frame> {
         self.submissions.iter().flat_map(|submission| &submission.frames)
-    }
-
-    pub(super) fn submissions_mut(&mut self) -> &mut [Submission] {
-        &mut self.submissions
     }
 
     pub(super) fn into_submissions(self) -> Vec<Submission> {

@@ -10,10 +10,13 @@ use std::time::Duration;
 
 use super::commit_batch::{CommitBatch, Next};
 use super::completions::Completions;
+use super::direct_writes::DirectWriter;
 use super::error::JournalError;
 use super::position::Position;
+use super::queue::SubmissionQueue;
 use super::space::JournalSpace;
-use super::submission::{Submission, SubmissionQueue};
+use super::submission::Submission;
+use super::sync::simulate_sync;
 use super::write::Writer;
 use crate::disk::Disk;
 
@@ -26,6 +29,7 @@ pub(super) struct CommitLoop {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) completions: Arc<Completions>,
     pub(super) space: Arc<JournalSpace>,
+    pub(super) direct: DirectWriter,
 }
 
 /// The threads that run the commit loop and prepare journal files until the journal is closed. On a simulated
@@ -65,19 +69,24 @@ impl CommitLoop {
         let _guard = FailOnPanic(Arc::clone(&self.completions));
         if let Err(failure) = self.commit_until_closed(&mut writer) {
             self.completions.fail(failure.waiting, &failure.error);
+            self.completions.fail_direct_writes(&failure.error);
         }
     }
 
     async fn run_task(self, mut writer: Writer) {
         if let Err(failure) = self.commit_until_closed_simulated(&mut writer).await {
             self.completions.fail(failure.waiting, &failure.error);
+            while self.queue.lock().line_count() > 0 {
+                self.queue.woken().await;
+            }
+            self.completions.fail_due(&failure.error);
         }
     }
 
     fn commit_until_closed(&self, writer: &mut Writer) -> Result<(), Failure> {
         let mut has_been_idle = false;
         loop {
-            match CommitBatch::next(&self.queue, self.commit_batch_bytes_max()) {
+            match self.next()? {
                 Next::Batch(batch) => {
                     let written = self.write(writer, batch)?;
                     self.sync(writer, written)?;
@@ -97,15 +106,10 @@ impl CommitLoop {
 
     async fn commit_until_closed_simulated(&self, writer: &mut Writer) -> Result<(), Failure> {
         loop {
-            match CommitBatch::next(&self.queue, self.commit_batch_bytes_max()) {
+            match self.next()? {
                 Next::Batch(batch) => {
                     let written = self.write(writer, batch)?;
-                    // Let other tasks submit while the simulated disk syncs.
-                    let delay = self.disk.sync_delay();
-                    match delay {
-                        Some(delay) => tokio::time::sleep(delay).await,
-                        None => tokio::task::yield_now().await,
-                    }
+                    simulate_sync(&*self.disk).await;
                     self.sync(writer, written)?;
                     self.space.prepare_requested_file();
                 }
@@ -119,12 +123,13 @@ impl CommitLoop {
         }
     }
 
-    fn commit_batch_bytes_max(&self) -> u64 {
-        self.space.options().commit_batch_bytes_max()
+    fn next(&self) -> Result<Next, Failure> {
+        CommitBatch::next(&self.queue, &self.direct, self.space.options().commit_batch_bytes_max())
+            .map_err(|error| Failure { waiting: Vec::new(), error })
     }
 
     /// Writes the batch and completes the submissions that need no sync.
-    fn write(&self, writer: &mut Writer, mut batch: CommitBatch) -> Result<Written, Failure> {
+    fn write(&self, writer: &mut Writer, batch: CommitBatch) -> Result<Written, Failure> {
         writer.metrics.timing.begin();
         if self.space.take_file_request()
             && let Err(error) = writer.leave_file()
@@ -132,10 +137,7 @@ impl CommitLoop {
             return Err(Failure { waiting: batch.into_submissions(), error });
         }
         let written = match batch.has_frames() {
-            true => {
-                let bypassed = writer.direct.write(batch.submissions_mut(), self.space.backlog().has_reserve());
-                bypassed.and_then(|bypassed| writer.write(batch.frames(), bypassed))
-            }
+            true => writer.write(batch.frames(), batch.bypassed),
             false => Ok(writer.progress().next),
         };
         match written {
@@ -197,6 +199,7 @@ impl Drop for FailOnPanic {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.0.fail(Vec::new(), &JournalError::Panicked);
+            self.0.fail_direct_writes(&JournalError::Panicked);
         }
     }
 }

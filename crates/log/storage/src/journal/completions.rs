@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 use super::commit_batch::CommitBatch;
 use super::error::JournalError;
 use super::position::{Position, Progress};
-use super::submission::{Submission, SubmissionQueue};
+use super::queue::SubmissionQueue;
+use super::submission::Submission;
 
 /// Callback that runs once if the journal fails.
 pub(super) type OnFailure = Box<dyn Fn(&JournalError) + Send + Sync>;
@@ -64,6 +65,16 @@ impl Completions {
         let queued = self.queue.fail(error);
         (self.on_failure)(error);
         waiting.into_iter().chain(queued).for_each(|submission| (submission.done)(Err(error.clone())));
+    }
+
+    /// After a failure, waits for the direct writes that are under way, and fails their submissions too.
+    pub(super) fn fail_direct_writes(&self, error: &JournalError) {
+        self.queue.wait_for_direct_writes();
+        self.fail_due(error);
+    }
+
+    pub(super) fn fail_due(&self, error: &JournalError) {
+        self.queue.fail(error).into_iter().for_each(|submission| (submission.done)(Err(error.clone())));
     }
 
     fn complete(&self, submissions: Vec<Submission>, written: Position) {

@@ -47,6 +47,7 @@ use highwater_records::{Batch, Compression, StampedBatch};
 use highwater_types::{Incarnation, NodeId, Offset, RaftGroupId, RaftIndex, Term};
 
 use super::BatchPointer;
+use super::checksum;
 use crate::entry::{Entry, LogId, Payload, Vote};
 
 /// Magic bytes at the start of every journal file.
@@ -382,6 +383,16 @@ impl Frame {
     /// Returns whether the change can remove unapplied entries from a log that goes on.
     pub(super) fn drops_entries(&self) -> bool {
         matches!(self.head[KIND_POSITION], KIND_TRUNCATE | KIND_INSTALL)
+    }
+
+    /// Continues a CRC32C with the frame's bytes.
+    pub(super) fn append_to_crc(&self, crc: u32) -> u32 {
+        match (self.body.len() >= checksum::DERIVED_BYTES_MIN).then(|| self.record_batch()).flatten() {
+            Some(Entry { payload: Payload::Batch(batch), .. }) => {
+                checksum::append_batch(crc32c::crc32c_append(crc, &self.head[..FRAME_HEADER_LEN]), &batch)
+            }
+            _ => self.parts().into_iter().fold(crc, crc32c::crc32c_append),
+        }
     }
 
     pub(crate) fn header(&self) -> FrameHeader {

@@ -11,13 +11,14 @@ use tokio::sync::Notify;
 use super::Journal;
 use super::commit_loop::CommitLoop;
 use super::completions::{Completions, OnFailure};
+use super::direct_writes::DirectWriter;
 use super::error::JournalError;
 use super::frame::Frame;
 use super::options::JournalOptions;
 use super::position::{Position, Progress, ResumePoint};
+use super::queue::SubmissionQueue;
 use super::space::JournalSpace;
 use super::spare_files::{JournalFiles, Pace};
-use super::submission::SubmissionQueue;
 use super::write::Writer;
 use crate::directory::reserve;
 use crate::disk::Disk;
@@ -74,14 +75,16 @@ impl RecoveryFile {
         space.update(&writer);
         let (metrics, progress) = (Arc::clone(&writer.metrics), writer.progress());
         let may_compress = Arc::clone(&writer.compressor.is_allowed);
-        let may_write_directly = Arc::clone(&writer.direct.is_allowed);
         let queue = Arc::new(SubmissionQueue::new(wake_task));
+        let direct = DirectWriter::new(Arc::clone(&queue), Arc::clone(&space), &writer);
+        let may_write_directly = Arc::clone(&direct.is_allowed);
         let completions = Arc::new(Completions::new(progress, Arc::clone(&queue), on_failure));
         let commit_loop = CommitLoop {
             queue: Arc::clone(&queue),
             disk,
             completions: Arc::clone(&completions),
             space: Arc::clone(&space),
+            direct,
         };
         let running = Mutex::new(Some(commit_loop.start(writer)?));
         Ok(Journal { queue, completions, space, metrics, may_compress, may_write_directly, running })

@@ -1,14 +1,11 @@
 //! Stage 1, submit: Raft groups queue frames for writing.
 
-use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
-use std::task::{Context, Wake, Waker};
-use std::time::Duration;
+use std::task::{Context, Waker};
 
 use highwater_types::RaftGroupId;
-use parking_lot::{Condvar, Mutex, MutexGuard};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::yield_now;
 
 use super::Journal;
@@ -62,12 +59,18 @@ impl Journal {
         }
     }
 
+    /// Runs `done` once the earlier submissions of all groups are durable or, without `sync`, written.
+    pub(crate) fn submit_barrier(&self, sync: bool, done: Completion) {
+        let group = RaftGroupId::Metadata;
+        self.queue.push_barrier(Submission { group, frames: Vec::new(), sync, done, direct_target: None });
+    }
+
     /// Like [`Journal::submit`], but first lets the runtime's other ready tasks add their submissions. One request
     /// for many partitions then costs one sync. The caller must not block its thread until the completion runs.
     pub(crate) fn submit_with_others(&self, submission: Submission) {
         let Some(mut queued) = self.queue.push(submission) else { return };
         // An earlier submission has already woken the commit loop, or has arranged for that.
-        if queued.submissions.len() > 1 {
+        if queued.due.len() > 1 {
             return;
         }
         queued.is_plugged = true;
@@ -78,103 +81,5 @@ impl Journal {
         if pin!(yield_now()).poll(&mut Context::from_waker(&unplug)).is_ready() {
             unplug.wake();
         }
-    }
-}
-
-/// Submissions not yet taken by the commit loop.
-pub(super) struct SubmissionQueue {
-    queued: Mutex<Queued>,
-    /// Wakes the commit thread.
-    filled: Condvar,
-    /// Wakes the commit task, which replaces the commit thread on a simulated disk.
-    wake_task: Arc<Notify>,
-}
-
-pub(super) struct Queued {
-    pub(super) submissions: VecDeque<Submission>,
-    pub(super) is_closing: bool,
-    /// Whether the commit loop should wait for more submissions. See [`Journal::submit_with_others`].
-    is_plugged: bool,
-    failure: Option<JournalError>,
-}
-
-impl SubmissionQueue {
-    pub(super) fn new(wake_task: Arc<Notify>) -> Self {
-        let queued =
-            Queued { submissions: VecDeque::new(), is_closing: false, is_plugged: false, failure: None };
-        Self { queued: Mutex::new(queued), filled: Condvar::new(), wake_task }
-    }
-
-    /// Returns the locked queue, or `None` if the submission has failed.
-    fn push(&self, submission: Submission) -> Option<MutexGuard<'_, Queued>> {
-        let mut queued = self.queued.lock();
-        if let Some(error) = queued.failure.clone().or(queued.is_closing.then_some(JournalError::Closed)) {
-            drop(queued);
-            (submission.done)(Err(error));
-            return None;
-        }
-        queued.submissions.push_back(submission);
-        Some(queued)
-    }
-
-    fn wake_commit_loop(&self) {
-        self.filled.notify_one();
-        self.wake_task.notify_one();
-    }
-
-    pub(super) fn lock(&self) -> MutexGuard<'_, Queued> {
-        self.queued.lock()
-    }
-
-    /// Blocks until the commit loop has something to do.
-    pub(super) fn wait(&self) {
-        let mut queued = self.queued.lock();
-        while !queued.is_ready() {
-            self.filled.wait(&mut queued);
-        }
-    }
-
-    /// Like [`SubmissionQueue::wait`], but returns false if there is nothing to do within `limit`.
-    pub(super) fn wait_for(&self, limit: Duration) -> bool {
-        let mut queued = self.queued.lock();
-        self.filled.wait_while_for(&mut queued, |queued| !queued.is_ready(), limit);
-        queued.is_ready()
-    }
-
-    /// Async version of [`SubmissionQueue::wait`], for the commit task. May return spuriously.
-    pub(super) async fn woken(&self) {
-        self.wake_task.notified().await;
-    }
-
-    /// Rejects later submissions with `error` and returns the queued ones.
-    pub(super) fn fail(&self, error: &JournalError) -> VecDeque<Submission> {
-        let mut queued = self.queued.lock();
-        queued.failure = Some(error.clone());
-        std::mem::take(&mut queued.submissions)
-    }
-
-    /// Stops accepting submissions. The commit loop still writes the queued ones.
-    pub(super) fn close(&self) {
-        self.queued.lock().is_closing = true;
-        self.wake_commit_loop();
-    }
-}
-
-impl Wake for SubmissionQueue {
-    fn wake(self: Arc<Self>) {
-        self.queued.lock().is_plugged = false;
-        self.wake_commit_loop();
-    }
-}
-
-impl Queued {
-    /// Returns the oldest submission, unless it waits for others.
-    pub(super) fn next_due(&self) -> Option<&Submission> {
-        self.submissions.front().filter(|_| !self.is_plugged || self.is_closing)
-    }
-
-    /// Returns whether the commit loop has something to do: write submissions or exit.
-    fn is_ready(&self) -> bool {
-        self.is_closing || self.next_due().is_some()
     }
 }

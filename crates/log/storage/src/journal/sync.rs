@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::error::JournalError;
 use super::write::Writer;
+use crate::disk::Disk;
 
 /// Tracks which commit batches have been written and which are durable.
 pub(super) struct SyncState {
@@ -55,10 +56,18 @@ impl Writer {
             let took = began.elapsed();
             self.metrics.sync_us.record_time(took);
             self.compressor.note_sync(took);
-            self.direct.note_sync(std::mem::take(&mut synced.dirty_bytes), took);
+            self.rate.lock().note_journal_sync(std::mem::take(&mut synced.dirty_bytes), took);
             synced.is_dirty = false;
         }
         synced.durable_lsn = lsn;
         Ok(())
+    }
+}
+
+/// Lets other tasks run for as long as the next sync of a simulated disk takes.
+pub(super) async fn simulate_sync(disk: &dyn Disk) {
+    match disk.sync_delay() {
+        Some(delay) => tokio::time::sleep(delay).await,
+        None => tokio::task::yield_now().await,
     }
 }

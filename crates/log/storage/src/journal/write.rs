@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use super::backlog::Totals;
 use super::compression::Compressor;
 use super::current_file::CurrentFile;
-use super::direct_writes::DirectWriter;
+use super::disk_rate::DiskRate;
 use super::error::JournalError;
 use super::frame::{
     COMMIT_BATCH_HEADER_LEN, CommitBatchHeader, FIRST_COMMIT_BATCH_POSITION, FileHeader, Frame, Origin, align,
@@ -47,7 +47,7 @@ pub(super) struct Writer {
     pub(super) pace: Pace,
     pub(super) metrics: Arc<JournalMetrics>,
     pub(super) compressor: Compressor,
-    pub(super) direct: DirectWriter,
+    pub(super) rate: Arc<Mutex<DiskRate>>,
 }
 
 impl Writer {
@@ -75,7 +75,7 @@ impl Writer {
         file.sync_data()?;
         Ok(Self {
             compressor: Compressor::new(options, disk.is_simulated()),
-            direct: DirectWriter::new(*options, disk.is_simulated()),
+            rate: Arc::new(Mutex::new(DiskRate::new(options, disk.is_simulated()))),
             disk,
             directory,
             files,
@@ -167,7 +167,6 @@ impl Writer {
         gap_len: usize,
         last_in_file: bool,
     ) -> Result<Position, JournalError> {
-        let parts = || frames.iter().flat_map(|frame| frame.parts());
         let body_len: usize = frames.iter().map(|frame| frame.len()).sum();
         let header = CommitBatchHeader {
             generation: self.generation,
@@ -176,11 +175,11 @@ impl Writer {
             body_len: u32::try_from(body_len).expect("limits keep a commit batch below 4 GiB"),
             gap_len: u32::try_from(gap_len).expect("limits keep a commit batch below 4 GiB"),
             frames: u32::try_from(frames.len()).expect("limits keep a commit batch below 2^32 frames"),
-            body_crc: parts().fold(0, crc32c::crc32c_append),
+            body_crc: frames.iter().fold(0, |crc, frame| frame.append_to_crc(crc)),
             last_in_file,
         };
         let head = header.encode(self.journal_id);
-        let slices = [&head[..]].into_iter().chain(parts());
+        let slices = [&head[..]].into_iter().chain(frames.iter().flat_map(|frame| frame.parts()));
         self.file.write(slices, self.position).map_err(|source| self.write_error(source))?;
         let written = self.next();
         let end = header.end(self.position);

@@ -25,7 +25,7 @@ use crate::directory;
 use crate::disk::{Disk, SyncPool, blocking};
 use crate::segment::SegmentError;
 
-use crate::journal::{Checkpointed, Journal, JournalError, Position, Progress, Submission, completion};
+use crate::journal::{Checkpointed, Journal, JournalError, Position, Progress, completion};
 use crate::layout;
 use crate::raft_log::{CapturedLog, RaftLog, SyncWork};
 
@@ -205,13 +205,7 @@ pub(super) fn sync_logs(
 pub(super) async fn sync_journal(journal: &Journal) -> Result<u64, JournalError> {
     let (done, completed) = completion();
     let sync = !mutant!(AppliedPastDurable);
-    journal.submit(Submission {
-        group: RaftGroupId::Metadata,
-        frames: Vec::new(),
-        sync,
-        done,
-        direct_target: None,
-    });
+    journal.submit_barrier(sync, done);
     let written = completed.await?;
     Ok(if sync { journal.progress().durable_lsn } else { written.lsn.saturating_sub(1) })
 }

@@ -3,8 +3,10 @@
 #![allow(dead_code, unreachable_pub, clippy::print_stdout, reason = "each test program uses its own part")]
 
 pub mod model;
+pub mod one_group;
 pub mod workload;
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -162,14 +164,25 @@ pub async fn save_vote(log: &Arc<RaftLog>, term: u64) -> Result<(), String> {
 
 /// Commits and applies all unapplied entries up to `index` (inclusive).
 pub fn apply_to(log: &Arc<RaftLog>, index: u64) -> Result<(), String> {
+    log.apply(commit(log, index)?, NOW).map(drop).map_err(|error| error.to_string())
+}
+
+/// Like [`apply_to`], but uses the write buffer where it can, as a node does. Needs a runtime with timers.
+pub fn apply_buffered_to(log: &Arc<RaftLog>, index: u64) -> Result<(), String> {
+    let (mut entries, mut results) = (VecDeque::from(commit(log, index)?), Vec::new());
+    log.apply_in_memory(&mut entries, NOW, &mut results).map_err(|error| error.to_string())?;
+    log.apply_from(&mut entries, NOW, &mut results).map_err(|error| error.to_string())
+}
+
+fn commit(log: &Arc<RaftLog>, index: u64) -> Result<Vec<Entry>, String> {
     let from = log.applied().0.map_or(0, |last| last.index.0 + 1);
     if from > index {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let entries =
         log.entries(RaftIndex(from), RaftIndex(index + 1), usize::MAX).map_err(|error| error.to_string())?;
     log.save_committed(entries.last().map(|entry| entry.id));
-    log.apply(entries, NOW).map(drop).map_err(|error| error.to_string())
+    Ok(entries)
 }
 
 /// Returns the kind and payload of an entry as bytes, for comparison.

@@ -9,7 +9,9 @@ use highwater_storage::{Durability, NewPayload, Payload, RaftLog, Store};
 use highwater_types::{Offset, RaftGroupId, RaftIndex};
 
 use super::model::{Death, RaftLogModel};
-use super::{Chain, Seeded, Seen, apply_to, batch, group_options, new_entry, open, partition, try_look, vote};
+use super::{
+    Chain, Seeded, Seen, apply_buffered_to, batch, group_options, new_entry, open, partition, try_look, vote,
+};
 
 /// A store, its simulated disk, and a model of each group.
 pub struct Workload {
@@ -262,7 +264,7 @@ impl Workload {
             return Ok(());
         }
         let upto = model.applied + 1 + self.random.below(stored - model.applied);
-        apply_to(&log, upto - 1)?;
+        apply_buffered_to(&log, upto - 1)?;
         model.applied = upto;
         let (chain, start, high) = model.state_after(upto);
         let watermarks = log.watermarks();

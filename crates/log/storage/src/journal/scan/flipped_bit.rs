@@ -9,12 +9,11 @@
 use bytes::Bytes;
 
 use crate::entry::{Entry, Payload};
+use crate::journal::checksum::POLYNOMIAL;
 use crate::journal::frame::{
     COMMIT_BATCH_HEADER_LEN, Change, CommitBatchHeader, FRAME_HEADER_LEN, FrameHeader,
 };
 
-/// The polynomial of CRC32C, with its lowest bit first.
-const POLYNOMIAL: u32 = 0x82F6_3B78;
 /// Limit on the bytes of a commit batch that no checksum of a record batch confirms. It admits some hundred frames. Worse
 /// damage that touches only these bytes, and leaves all frames readable, passes for one bit in at most 1 of 2¹⁵ cases.
 const UNCONFIRMED_BYTES_MAX: usize = 16 << 10;
