@@ -23,3 +23,4 @@ mod store_power_cuts;
 mod store_real_disk;
 mod store_rules;
 mod store_truncated_in_flight;
+mod store_write_buffer;
