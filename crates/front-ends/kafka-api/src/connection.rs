@@ -52,6 +52,7 @@ use crate::group_members::GroupMembers;
 use crate::handler::{Call, Handler};
 use crate::in_progress::InProgress;
 use crate::login::{SaslLogin, TRY_AGAIN};
+use crate::produce_rounds::ProduceRounds;
 use crate::request_stats::RequestStats;
 use crate::response_writer::ResponseWriter;
 use crate::share_session::ShareSession;
@@ -243,6 +244,7 @@ struct Requests<R> {
     group_members: Arc<Mutex<GroupMembers>>,
     former_member: Arc<FormerMember>,
     produces: TaskTracker,
+    rounds: Arc<ProduceRounds>,
     client_left: CancellationToken,
     /// Semaphore with one permit, so that only one request runs at a time. A produce request releases the
     /// permit as soon as its batches are queued.
@@ -280,6 +282,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             group_members: Arc::default(),
             former_member: Arc::default(),
             produces: TaskTracker::new(),
+            rounds: Arc::default(),
             client_left: CancellationToken::new(),
             turn,
             pause: Duration::ZERO,
@@ -353,6 +356,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             group_members: Arc::clone(&self.group_members),
             former_member: Arc::clone(&self.former_member),
             produces: self.produces.clone(),
+            rounds: Arc::clone(&self.rounds),
             client_left: self.client_left.clone(),
             memory: permit.clone(),
         };

@@ -19,6 +19,7 @@ use crate::caller::Caller;
 use crate::fetch_session::{FetchSession, SessionBudget};
 use crate::former_member::FormerMember;
 use crate::group_members::GroupMembers;
+use crate::produce_rounds::ProduceRounds;
 use crate::rejected_producers::RejectedProducers;
 use crate::rejection::Rejection;
 use crate::share_members::ShareMembers;
@@ -57,6 +58,7 @@ pub(crate) struct Call {
     pub(crate) former_member: Arc<FormerMember>,
     /// Tracks the connection's produce requests from when their batches are queued until all outcomes are known.
     pub(crate) produces: TaskTracker,
+    pub(crate) rounds: Arc<ProduceRounds>,
     /// Cancelled when no more requests can arrive.
     pub(crate) client_left: CancellationToken,
     /// Reserved for a large request. The batches that it queues share it.

@@ -59,6 +59,7 @@ mod offset_fetch;
 mod offset_for_leader_epoch;
 mod partition_reassignments;
 mod produce;
+mod produce_rounds;
 mod rejected_producers;
 mod rejection;
 mod request_stats;

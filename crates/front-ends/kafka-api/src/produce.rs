@@ -50,6 +50,8 @@ const NOT_ALLOWED: &str = "the user has no right to write to this topic, or to u
 /// A request's batches, queued in their partitions.
 pub(crate) struct SubmittedProduce {
     topics: Vec<SubmittedTopic>,
+    /// `None` unless the batches are held.
+    held_since: Option<Instant>,
 }
 
 struct SubmittedTopic {
@@ -171,7 +173,7 @@ impl Handler {
             }
             topics.push(SubmittedTopic { name, id: topic_id, partitions });
         }
-        let mut submitted = SubmittedProduce { topics };
+        let mut submitted = SubmittedProduce { topics, held_since: is_held.then(Instant::now) };
         if has_waiting {
             // A partition without a majority must not hold up the others.
             if transaction.is_none() {
@@ -222,6 +224,9 @@ impl Handler {
         call: &Call,
         mut submitted: SubmittedProduce,
     ) -> ProduceResponse {
+        if let Some(queued_at) = submitted.held_since {
+            call.rounds.begin(queued_at).await;
+        }
         submitted.release();
         let mut response = ProduceResponse::default();
         for SubmittedTopic { name, id, partitions } in submitted.topics {
@@ -233,6 +238,9 @@ impl Handler {
             }
             partition_responses.reverse();
             response.responses.push(TopicProduceResponse { name, topic_id: id, partition_responses });
+        }
+        if submitted.held_since.is_some() {
+            call.rounds.note_complete();
         }
         response
     }
