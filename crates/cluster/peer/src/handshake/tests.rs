@@ -85,7 +85,7 @@ async fn a_build_without_a_common_version_is_refused_with_both_ranges() {
     let later = wire::Hello { version_min: 7, version_max: 9, identity: None, ..hello() };
     let (code, reason) = refusal(later).await;
     assert_eq!(code, RefusalCode::Version);
-    assert!(reason.contains("versions 7 to 9") && reason.contains("1 to 1"), "{reason}");
+    assert!(reason.contains("versions 7 to 9") && reason.contains("1 to 2"), "{reason}");
     let (code, _) = refusal(wire::Hello { version_min: 0, version_max: 0, ..hello() }).await;
     assert_eq!(code, RefusalCode::Version);
 }
@@ -134,6 +134,7 @@ async fn the_dialler_checks_the_identity_in_the_welcome() {
     let stranger = PeerIdentity { cluster: ClusterId(Uuid::from_u128(9)), ..identity_of(2) };
     let error = dialled(welcome(stranger)).await.unwrap_err();
     assert!(matches!(error, PeerError::OtherCluster { .. }), "{error}");
-    let error = dialled(wire::Welcome { version: 2, ..welcome(identity_of(2)) }).await.unwrap_err();
+    let error =
+        dialled(wire::Welcome { version: VERSION_MAX + 1, ..welcome(identity_of(2)) }).await.unwrap_err();
     assert!(matches!(error, PeerError::Version { .. }), "{error}");
 }
