@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use highwater_harness::wait_for_some;
 use serde_json::Value;
 
 use crate::support::node::{started, stderr};
@@ -28,8 +29,10 @@ fn inspect_shows_the_records_and_the_damage_of_a_segment() {
     let segment = segment_below(&folder.path().join("data/topics")).expect("the records are there");
     let path = segment.to_str().expect("a name in UTF-8");
 
-    let shown = node.stdout(&["inspect", path]);
-    assert!(shown.contains("xxx… (200 B)") && shown.contains("zstd") && shown.contains("second"), "{shown}");
+    let shown = wait_for_some("the node has written its buffer", || {
+        Some(node.stdout(&["inspect", path])).filter(|shown| shown.contains("second"))
+    });
+    assert!(shown.contains("xxx… (200 B)") && shown.contains("zstd"), "{shown}");
     assert!(shown.ends_with("2 batches, 2 records; nothing is wrong\n"), "{shown}");
     assert!(!node.stdout(&["inspect", path, "--batches"]).contains("second"));
     let json: Value = serde_json::from_str(&node.stdout(&["inspect", path, "--output", "json"])).expect("JSON");
