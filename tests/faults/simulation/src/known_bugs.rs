@@ -133,11 +133,7 @@ fn mix_for(mutant: Mutant) -> Option<StubLoad> {
 fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
     match mutant {
         Mutant::AckBeforeFsync | Mutant::FlushReordered => vec![FaultKind::Blackout, FaultKind::SlowDisk],
-        Mutant::AppliedPastDurable
-        | Mutant::SegmentsUnsynced
-        | Mutant::BufferUnwritten
-        | Mutant::BarrierSkipsStaging
-        | Mutant::StagingOvertaken => {
+        Mutant::AppliedPastDurable | Mutant::SegmentsUnsynced => {
             vec![FaultKind::Blackout, FaultKind::PowerCut, FaultKind::CutInWrite, FaultKind::SlowDisk]
         }
         Mutant::AckBeforeMajority => vec![FaultKind::Isolate, FaultKind::Kill],
@@ -185,7 +181,10 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         | Mutant::PlaceReusedEarly
         | Mutant::StagedCutOff
         | Mutant::PointerIntoDeletedSegment
-        | Mutant::CutBeforeCopied => Vec::new(),
+        | Mutant::CutBeforeCopied
+        | Mutant::StagingOvertaken
+        | Mutant::BarrierSkipsStaging
+        | Mutant::BufferUnwritten => Vec::new(),
         // The load on a queue includes changes of its coordinator. A fault that cuts connections would hide these bugs,
         // because workers can then lose their messages.
         Mutant::ClaimsIgnored
