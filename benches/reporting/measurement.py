@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import os
+import resource
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from statistics import median
 from typing import TypeVar
@@ -25,7 +27,7 @@ T = TypeVar("T")
 
 
 class Turns:
-    """The results of a program of benches/load. `cpu_us` is the servers' CPU time for each record."""
+    """The results of a program of benches/load. `cpu_us` is the servers' CPU time for each record, and `client_us` its own."""
 
     def __init__(self, clusters: Sequence[Cluster], load: Callable[[Cluster], str], rounds: int, warm_ups: int = 1) -> None:
         def one_round(number: int) -> list[dict[str, float]]:
@@ -38,7 +40,10 @@ class Turns:
         self._rounds = [one_round(number) for number in range(-warm_ups, rounds)][warm_ups:]
 
     def ours(self, figure: str, digits: int = 2) -> str:
-        return rounded(median(ours[figure] for ours, *_ in self._rounds), digits)
+        return self.median(0, figure, digits)
+
+    def median(self, place: int, figure: str, digits: int = 2) -> str:
+        return rounded(median(turn[place][figure] for turn in self._rounds), digits)
 
     def ratio(self, figure: str, other: int = 1) -> str:
         return spread([turn[0][figure] / turn[other][figure] for turn in self._rounds])
@@ -46,6 +51,10 @@ class Turns:
     def ratios(self, figure: str) -> list[str]:
         """Returns the ratio to each of the other clusters."""
         return [self.ratio(figure, other) for other in range(1, len(self._rounds[0]))]
+
+    def with_ratios(self, *figures: str) -> list[str]:
+        """Returns each of Highwater's figures, followed by its ratio to the second cluster's."""
+        return [cell for figure in figures for cell in [self.ours(figure), self.ratio(figure)]]
 
 
 def builds(servers: Servers) -> dict[str, Path | None]:
@@ -74,9 +83,15 @@ def wait_until_quiet(clusters: Sequence[Cluster]) -> None:
 def measure(cluster: Cluster, load: Callable[[Cluster], str]) -> dict[str, float]:
     # What the other system has left in the page cache would slow down this run.
     os.sync()
-    before = cluster.cpu_seconds()
+    clocks = {"cpu_us": cluster.cpu_seconds, "client_us": cpu_seconds_of_ended_programs}
+    before = {name: clock() for name, clock in clocks.items()}
     figures: dict[str, float] = json.loads(load(cluster))
-    return figures | {"cpu_us": (cluster.cpu_seconds() - before) * 1e6 / figures["records"]}
+    return figures | {name: (clock() - before[name]) * 1e6 / figures["records"] for name, clock in clocks.items()}
+
+
+def cpu_seconds_of_ended_programs() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
 
 
 def cpu_seconds_above_idle(cluster: Cluster, work: Callable[[], T]) -> tuple[T, float]:
@@ -104,6 +119,17 @@ def kafka_load(topic: str, cluster: Cluster, *options: object) -> str:
 def kafka_target(topic: str, cluster: Cluster) -> list[object]:
     """Returns the options that name a topic to `kafka-load`."""
     return ["-brokers", cluster.addresses("kafka"), "-topic", topic, "-replicas", min(len(cluster.pids), 3)]
+
+
+@contextmanager
+def topic_in(clusters: Sequence[Cluster], partitions: int) -> Iterator[str]:
+    """Creates a topic in each cluster, and deletes it afterwards."""
+    topic = f"load-{time.monotonic_ns()}"
+    for cluster in clusters:
+        kafka_load(topic, cluster, "-create", "-partitions", partitions)
+    yield topic
+    for cluster in clusters:
+        kafka_load(topic, cluster, "-delete")
 
 
 def warmed_up(cluster: Cluster) -> Cluster:

@@ -31,8 +31,6 @@ import (
 )
 
 const (
-	// The default of Kafka's own producer.
-	linger = 5 * time.Millisecond
 	// Each value starts with the time at which it was due.
 	dueTimeBytes = 8
 	// A run fails if it takes this much longer than planned.
@@ -51,6 +49,8 @@ var (
 	content    = flag.String("content", "json", "what values consist of: json or random")
 	rate       = flag.Int("rate", 0, "records per second; 0 means as many as possible")
 	backlog    = flag.Int("backlog", 16, "MiB that may be unacknowledged; a deeper backlog makes the batches larger")
+	clients    = flag.Int("producers", 1, "producers that take turns, each with its own connections and a share of the backlog")
+	linger     = flag.Duration("linger", 5*time.Millisecond, "how long a producer collects records; the default is Kafka's")
 	batchBytes = flag.Int("batch", 1000012, "largest batch, in bytes")
 	fill       = flag.Int("fill", 0, "only write this many records")
 	readCount  = flag.Int("read", 0, "only read this many records, from the start")
@@ -68,6 +68,9 @@ var (
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
+	if *clients < 1 {
+		log.Fatal("-producers must be at least 1")
+	}
 	if *size < dueTimeBytes || *leadIn < 0 || *duration <= *leadIn {
 		log.Fatalf("-size must be at least %d, and -for must be longer than -lead-in, which cannot be negative", dueTimeBytes)
 	}
@@ -160,14 +163,14 @@ func fillTopic() {
 // measure ends when the group has read every record, so the rate is that of the slower side.
 func measure(ctx context.Context) {
 	nextValue := values(*content, *size)
-	producer, consumer := connectedPair(ctx)
+	producers, consumer := connected(ctx)
 	defer consumer.Close()
 
 	began, produced := time.Now(), make(chan int, 1)
 	producing, allAcknowledged := context.WithCancel(ctx)
 	go func() {
 		isOver := func(due time.Duration) bool { return due >= *duration }
-		produced <- produce(ctx, producer, nextValue, began, isOver, func(*kgo.Record) {})
+		produced <- produce(ctx, producers, nextValue, began, isOver, func(*kgo.Record) {})
 		allAcknowledged()
 	}()
 	var latencies []time.Duration
@@ -195,21 +198,26 @@ func report(latencies []time.Duration, counted int, elapsed time.Duration) {
 		"rate":    float64(counted) / elapsed.Seconds(),
 		"p50_ms":  percentileMs(latencies, 50),
 		"p99_ms":  percentileMs(latencies, 99),
+		"p999_ms": percentileMs(latencies, 99.9),
 	}))
 }
 
-func percentileMs(sorted []time.Duration, percent int) float64 {
-	return sorted[min(len(sorted)*percent/100, len(sorted)-1)].Seconds() * 1000
+func percentileMs(sorted []time.Duration, percent float64) float64 {
+	return sorted[min(int(float64(len(sorted))*percent/100), len(sorted)-1)].Seconds() * 1000
 }
 
-// connectedPair sends one record the whole way, so that connecting and joining do not count.
-func connectedPair(ctx context.Context) (producer, consumer *kgo.Client) {
-	producer, consumer = connect(), joinAtEnd(ctx)
-	check(producer.ProduceSync(ctx, &kgo.Record{}).FirstErr())
-	for consumer.PollFetches(ctx).NumRecords() == 0 {
-		check(ctx.Err())
+// connected sends a record of each producer the whole way, so that connecting and joining do not count.
+func connected(ctx context.Context) (producers []*kgo.Client, consumer *kgo.Client) {
+	consumer = joinAtEnd(ctx)
+	for range *clients {
+		producer := connect()
+		check(producer.ProduceSync(ctx, &kgo.Record{}).FirstErr())
+		producers = append(producers, producer)
 	}
-	return producer, consumer
+	for read := 0; read < *clients; check(ctx.Err()) {
+		read += consumer.PollFetches(ctx).NumRecords()
+	}
+	return producers, consumer
 }
 
 // joinAtEnd returns the member of a new group that skips the records of earlier runs.
@@ -229,8 +237,8 @@ func newGroup() string {
 
 // produce returns the number of records once all are acknowledged. At a constant rate, a late record counts with its delay.
 func produce(
-	ctx context.Context, producer *kgo.Client, nextValue func() []byte, began time.Time, isOver func(due time.Duration) bool,
-	acknowledged func(*kgo.Record),
+	ctx context.Context, producers []*kgo.Client, nextValue func() []byte, began time.Time,
+	isOver func(due time.Duration) bool, acknowledged func(*kgo.Record),
 ) (records int) {
 	answered := func(record *kgo.Record, err error) {
 		check(err)
@@ -240,7 +248,7 @@ func produce(
 		time.Sleep(due - time.Since(began))
 		record := kgo.KeySliceRecord(binary.AppendUvarint(nil, uint64(records)), nextValue())
 		binary.LittleEndian.PutUint64(record.Value, uint64(due))
-		producer.Produce(ctx, record, answered)
+		producers[records%len(producers)].Produce(ctx, record, answered)
 		records++
 		if *rate > 0 {
 			due = time.Duration(records) * time.Second / time.Duration(*rate)
@@ -248,7 +256,9 @@ func produce(
 			due = time.Since(began)
 		}
 	}
-	check(producer.Flush(ctx))
+	for _, producer := range producers {
+		check(producer.Flush(ctx))
+	}
 	return records
 }
 
@@ -260,10 +270,10 @@ func connect(options ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(strings.Split(*brokers, ",")...),
 		kgo.DefaultProduceTopic(*topic),
-		kgo.ProducerLinger(linger),
+		kgo.ProducerLinger(*linger),
 		kgo.ProducerBatchMaxBytes(int32(*batchBytes)),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
-		kgo.MaxBufferedRecords(max((*backlog<<20) / *size, 1)),
+		kgo.MaxBufferedRecords(max((*backlog<<20) / *size / *clients, 1)),
 	}, options...)...)
 	check(err)
 	return client

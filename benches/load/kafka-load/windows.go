@@ -29,7 +29,7 @@ type window struct {
 // since the previous one. A record belongs to the window in which it is acknowledged. The line "count" stops
 // the producer, and checks the topic.
 func measureWindows(setup context.Context) {
-	producer, consumer := connectedPair(setup)
+	producers, consumer := connected(setup)
 	ctx, began := context.Background(), time.Now()
 	var lock sync.Mutex
 	current := window{began: began}
@@ -42,7 +42,7 @@ func measureWindows(setup context.Context) {
 	var isOver atomic.Bool
 	produced := make(chan int)
 	go func() {
-		produced <- produce(ctx, producer, values(*content, *size), began, func(time.Duration) bool { return isOver.Load() }, acknowledged)
+		produced <- produce(ctx, producers, values(*content, *size), began, func(time.Duration) bool { return isOver.Load() }, acknowledged)
 	}()
 	go func() {
 		for {
@@ -101,7 +101,7 @@ func (w window) print(end time.Time) {
 		w.latencies = []time.Duration{elapsed}
 	}
 	slices.Sort(w.latencies)
-	for name, percent := range map[string]int{"p50_ms": 50, "p99_ms": 99, "max_ms": 100} {
+	for name, percent := range map[string]float64{"p50_ms": 50, "p99_ms": 99, "max_ms": 100} {
 		figures[name] = percentileMs(w.latencies, percent)
 	}
 	check(json.NewEncoder(os.Stdout).Encode(figures))
