@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import functools
-import time
 from collections.abc import Iterator, Sequence
 
-from .measurement import SIZES, Turns, heading, kafka_load, latency, queue_load, row, warmed_up
+from .latency_chart import PARTITIONS, PERCENTILES, SYSTEMS
+from .measurement import SIZES, Turns, heading, kafka_load, latency, queue_load, row, topic_in, warmed_up
 from .servers import Cluster, Servers
+from .shared_nodes import draining_backlog, neighbours
 
 # Partitions, and the size of a value.
 WORKLOADS = [(100, 100), (100, 1024), (1, 1024)]
@@ -17,14 +17,19 @@ SUSTAINED = ["-for=13s", "-lead-in=3s"]
 # The settings of Highwater's topic and of Kafka's. The last one is Kafka's default: it never syncs.
 EQUAL_DURABILITY = [("durability=fsync", "flush.messages=1"), ("durability=memory", f"flush.messages={2**63 - 1}")]
 FANOUT_QUEUES = 200
+MANY_PRODUCERS = 50
+BACKLOG_RECORDS, TURN_SECONDS = 1_000_000, 8
+RATES = [1_000, 5_000, 10_000, 20_000, 40_000, 60_000]
 
 
 def busy_partitions(servers: Servers, rounds: int) -> Iterator[str]:
     clusters = warm_clusters(servers)
     steady = measured(clusters, rounds, 100, "-rate=1000")
-    yield heading("partitions", "values", "records/s", "to Kafka", "CPU time to Kafka")
-    for partitions, size in sorted([*WORKLOADS, MANY_PARTITIONS[0]]):
-        yield row(*rates(partitions, size, measured(clusters, rounds, partitions, "-size", size, *SUSTAINED)))
+    yield heading("producers", "partitions", "values", "records/s", "to Kafka", "CPU time to Kafka", "CPU µs: nodes, load generator")
+    workloads = [(1, *workload) for workload in sorted([*WORKLOADS, MANY_PARTITIONS[0]])]
+    for producers, partitions, size in [*workloads, (MANY_PRODUCERS, 100, 1024)]:
+        turns = measured(clusters, rounds, partitions, "-size", size, "-producers", producers, *SUSTAINED)
+        yield row(producers, *rates(partitions, size, turns), f"{turns.ours('cpu_us')}, {turns.ours('client_us')}")
     yield from latency("at 1,000 records/s over 100 partitions", ["to Kafka"], steady)
 
 
@@ -35,6 +40,21 @@ def equal_durability(servers: Servers, rounds: int) -> Iterator[str]:
         for partitions, size in sorted(WORKLOADS):
             turns = measured(clusters, rounds, partitions, "-size", size, *SUSTAINED, settings=settings)
             yield row(*(f"`{setting}`" for setting in settings), *rates(partitions, size, turns))
+
+
+def shared_nodes(servers: Servers, rounds: int) -> Iterator[str]:
+    clusters = warm_clusters(servers)
+    yield from neighbours(clusters, "Kafka", rounds, TURN_SECONDS)
+    yield ""
+    yield from draining_backlog(clusters, "Kafka", rounds, BACKLOG_RECORDS, TURN_SECONDS)
+
+
+def latency_against_load(servers: Servers, rounds: int) -> Iterator[str]:
+    clusters = warm_clusters(servers)
+    yield heading("records/s", *(f"{system}: {name}, ms" for system in SYSTEMS for name, _, _ in PERCENTILES))
+    for rate in RATES:
+        turns = measured(clusters, rounds, PARTITIONS, "-rate", rate, f"-for={TURN_SECONDS}s")
+        yield row(f"{rate:,}", *(turns.median(place, figure) for place in range(len(SYSTEMS)) for _, figure, _ in PERCENTILES))
 
 
 def warm_clusters(servers: Servers) -> list[Cluster]:
@@ -55,15 +75,10 @@ def bursts(servers: Servers, rounds: int) -> Iterator[str]:
 
 def measured(clusters: list[Cluster], rounds: int, partitions: int, *options: object, settings: Sequence[str] = ()) -> Turns:
     """`settings` has a setting for the topic of each cluster, or none at all."""
-    load = functools.partial(kafka_load, f"busy-{time.monotonic_ns()}")
-    for cluster in clusters:
-        load(cluster, "-create", "-partitions", partitions)
-    for cluster, setting in zip(clusters, settings):
-        load(cluster, "-set", setting)
-    turns = Turns(clusters, lambda cluster: load(cluster, *options), rounds)
-    for cluster in clusters:
-        load(cluster, "-delete")
-    return turns
+    with topic_in(clusters, partitions) as topic:
+        for cluster, setting in zip(clusters, settings):
+            kafka_load(topic, cluster, "-set", setting)
+        return Turns(clusters, lambda cluster: kafka_load(topic, cluster, *options), rounds)
 
 
 def rates(partitions: int, size: int, turns: Turns) -> list[str]:

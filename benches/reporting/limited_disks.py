@@ -19,7 +19,7 @@ from .measurement import Turns, heading, kafka_load, rounded, row, spread, wait_
 from .servers import Cluster, Servers, Zones
 
 NODES, DELAY_MS, VALUE_BYTES = 3, 1, 1024
-PARTITIONS = [12, 100]
+PARTITIONS = [12, 150]
 # So slow that the disks set the rate, even if all nodes and the client share two cores.
 LIMITS = DiskLimits(bytes_per_second=25_000_000, writes_per_second=3000, dirty_seconds=2)
 # Highwater's journal would compress other values.

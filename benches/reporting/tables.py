@@ -9,9 +9,10 @@ import time
 from collections.abc import Callable, Iterator
 from itertools import product
 
+from .beside_baseline import beside_baseline
 from .bucket import bucket
 from .bucket_requests import bucket_requests
-from .busy_partitions import bursts, busy_partitions, equal_durability, fanout
+from .busy_partitions import bursts, busy_partitions, equal_durability, fanout, latency_against_load, shared_nodes
 from .churn import churn
 from .compaction import compaction
 from .direct_writes import direct_writes
@@ -112,13 +113,15 @@ TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
     "busy-partitions": busy_partitions, "bursts": bursts, "equal-durability": equal_durability, "fanout": fanout,
     "nats": nats, "queues": queues, "idle-queues": idle_queues, "compaction": compaction, "bucket": bucket,
     "bucket-requests": bucket_requests, "memory-limit": memory_limit, "limited-disks": limited_disks,
-    "direct-writes": direct_writes, "grpc": grpc_stubs, "python": python_package,
+    "direct-writes": direct_writes, "grpc": grpc_stubs, "python": python_package, "shared-nodes": shared_nodes,
+    "latency": latency_against_load,
 }
 WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "schemas": schemas,
     "ordered-queues": ordered_queues, "many-queues": many_queues, "growth": growth, "disturbances": disturbances,
     "idle-clients": idle_clients, "serial-stage": serial_stage, "large-cluster": large_cluster, "churn": churn,
     "keys": keys, "poll-backlog": poll_backlog, "move": move, "tls": tls, "failover": failover, "idle-partitions": idle_partitions,
+    "baseline": beside_baseline,
 }
 # These take as long as all others together.
 ONLY_BY_NAME = {"large-cluster", "churn"}

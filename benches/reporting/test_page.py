@@ -6,7 +6,9 @@ import tempfile
 import unittest
 from dataclasses import replace
 from pathlib import Path
+from xml.etree import ElementTree
 
+from .latency_chart import BOTTOM, LEFT, RIGHT, TOP, chart
 from .page import Refusal, rewritten, tables_of
 from .page_run import Conditions, PageRun, Table, clean_commit, output_of
 
@@ -35,6 +37,13 @@ class PageTest(unittest.TestCase):
         page = page_with(run="old", tls="old")
         for broken in [page.replace("<!-- end -->", "", 1), page + page_with(tls="again"), page_with(tls="old")]:
             self.assertRaises(Refusal, tables_of, broken)
+
+    def test_the_chart_has_a_line_for_each_column_on_a_logarithmic_axis(self) -> None:
+        drawn = ElementTree.fromstring(chart("|\n|\n| 0 | 1 | 1 | 1 | 1 | 1 | 10 |\n| 1,000 | 10 | 1 | 1 | 1 | 1 | 1 |"))
+        lines = [line.get("points") for line in drawn if line.get("stroke") in ["#0b6bcb", "#c2410c"]][::2]
+        middle = round((TOP + BOTTOM) / 2)
+        self.assertEqual(len(lines), 6)
+        self.assertEqual((lines[0], lines[5]), (f"{LEFT},{BOTTOM} {RIGHT},{middle}", f"{LEFT},{middle} {RIGHT},{BOTTOM}"))
 
     def test_the_real_page_has_valid_markers(self) -> None:
         self.assertTrue(tables_of((Path(__file__).parents[2] / "docs/performance.md").read_text()))
