@@ -1,14 +1,14 @@
 //! Makes a connection that moves many bytes take turns with the others on its worker.
 //!
-//! Tokio counts a task's operations, and not their size. A task that finds its socket ready can therefore copy for tens
-//! of milliseconds, while no other socket is even polled. Each hop of a small request would wait that long.
+//! Tokio counts a task's operations, and not their size. A task that finds its socket ready can therefore copy
+//! megabytes while no other socket is polled. Each hop of a small request would wait for that.
 
 use std::borrow::Cow;
 use std::io::IoSlice;
 use std::pin::pin;
 use std::task::{Context, Poll};
 
-/// A turn takes about a tenth of a millisecond. Shorter ones cost a bulk transfer noticeably more CPU time.
+/// Shorter turns would cost a bulk transfer more system calls.
 const TURN_BYTES: usize = 256 << 10;
 
 /// Counts the bytes that one direction of a connection has moved in its turn.

@@ -1,5 +1,5 @@
 //! What Highwater needs from the operating system: a disk, with a simulated twin, and the calls that only Linux has, with
-//! a portable twin.
+//! a portable twin. It also paces connections that move many bytes.
 //!
 //! This is the only crate with `unsafe` code or memory-mapped files. It does not know what any file contains.
 

@@ -2,14 +2,14 @@
 //!
 //! A round stores all that the connection has queued, and its requests are answered together. The producer then sends
 //! several more within milliseconds. If the first one began the next round at once, the others would need a further one.
-//! Each round costs each partition an entry, and often a sync of its segment.
+//! Each round costs each partition a request to its followers, and often a sync of its segment.
 
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-/// A round begins this part of the last one's duration after that has ended, which bounds the added latency.
+/// The pause after a round is its duration divided by this, which bounds the added latency.
 const PAUSE_DIVISOR: u32 = 8;
 /// No further request would arrive in less time. A producer whose rounds are short therefore never waits.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
