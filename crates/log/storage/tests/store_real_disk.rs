@@ -238,7 +238,8 @@ fn note(acked: &mut [u64; 4], line: &str) -> u64 {
 #[tokio::test]
 async fn the_appends_of_all_ready_tasks_share_one_sync() {
     let directory = tempfile::tempdir().unwrap();
-    let store = open_real(directory.path());
+    // Without direct writes. After one slow sync, even these batches would get them, and each would end at its own time.
+    let store = open(RealDisk::new(directory.path().to_path_buf()), &Seeded::new(1)).unwrap();
     let create =
         |group| store.create_group(partition(group), group_options(Durability::Fsync, 64 << 10)).unwrap();
     let logs: Vec<_> = (0..30).map(create).collect();
