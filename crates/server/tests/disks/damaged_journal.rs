@@ -115,7 +115,9 @@ async fn a_node_whose_journal_is_damaged_comes_back_as_a_new_member_and_keeps_th
         "nothing is deleted: {kept:?}"
     );
     support::until_healthy(&nodes[0], 3).await;
-    assert!(log_files(&node.partition_directory(&topic, 0)).len() >= 8, "it has every record again");
+    // A replica is in sync once it has stored the records, and applies them a moment later.
+    let segments = node.partition_directory(&topic, 0);
+    eventually("it has every record again", async || log_files(&segments).len() >= 8).await;
     reads_all(&node, RECORDS + 5).await;
     support::until_ready(&node).await;
     let kept_bytes: u64 = kept.iter().map(|file| file.metadata().expect("kept").len()).sum();

@@ -43,6 +43,11 @@ async fn retention_by_size_deletes_the_oldest_segments_and_their_files() {
         assert_eq!(append(&mut log, "orders", 0, &[number; 2000]).await, i64::from(number));
     }
     let files = node.partition_directory(&topic, 0);
+    until("the write buffer is empty", || {
+        let newest = log_files(&files).pop().and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
+        newest.windows(100).any(|bytes| bytes == [39; 100])
+    })
+    .await;
     // Retention deletes a segment only if the remaining segments still contain at least `retention.bytes`.
     until("what is too much is freed", || {
         let segments = log_files(&files);
