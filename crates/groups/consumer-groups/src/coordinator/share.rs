@@ -233,7 +233,8 @@ impl DecisionBuilder<'_> {
         group: &GroupName,
         logs: &[PartitionLog],
     ) -> Result<ShareBacklog, GroupsError> {
-        self.check_epochs(group, logs)?;
+        // An outdated end is ignored, and a new coordinator may know no other.
+        self.check_current(group, logs)?;
         if self.is_queue(logs) && logs.iter().any(|log| log.start < log.end) {
             self.take_in(group, logs);
         }
