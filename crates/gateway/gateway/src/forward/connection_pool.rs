@@ -106,11 +106,16 @@ impl Pool {
     }
 }
 
+// The first connection and the wide ones after it take no more memory than the wide ones of the other lane.
+const _: () = assert!(
+    limits::FORWARD_PAGE_WINDOW_BYTES as usize
+        <= limits::FORWARD_WIDE_CONNECTIONS_MAX / 2 * limits::FORWARD_STREAM_WINDOW_BYTES as usize
+);
+
 fn windows(endpoint: Endpoint, lane: Lane, earlier_connections: usize) -> Endpoint {
     let wide_max = limits::FORWARD_WIDE_CONNECTIONS_MAX;
     let stream = match (lane, earlier_connections) {
         (Lane::Prompt, 0) => limits::FORWARD_PAGE_WINDOW_BYTES,
-        // The first one takes the memory of half of the wide ones.
         (Lane::Prompt, earlier) if earlier <= wide_max / 2 => limits::FORWARD_STREAM_WINDOW_BYTES,
         (Lane::Waiting, earlier) if earlier < wide_max => limits::FORWARD_STREAM_WINDOW_BYTES,
         _ => limits::FORWARD_NARROW_WINDOW_BYTES,

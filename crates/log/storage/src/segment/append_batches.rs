@@ -193,7 +193,7 @@ impl SegmentedLog {
         let parts = batches.iter().map(|append| append.batch.parts());
         let parts: Vec<_> = parts.flat_map(|(head, body)| [IoSlice::new(head), IoSlice::new(body)]).collect();
         active.segment.write(&parts, position)?;
-        active.segment.pass_cached_pages(active.extent.size, self.has_readers.load(Relaxed));
+        active.segment.free_unread_pages(active.extent.size, self.has_readers.load(Relaxed));
         Ok(())
     }
 

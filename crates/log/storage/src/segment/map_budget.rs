@@ -1,5 +1,5 @@
 //! Limits the number of open segments across all partitions. Each open segment uses a file descriptor, a
-//! memory mapping and an in-memory index.
+//! memory mapping and an in-memory index. They also share the memory for their write buffers.
 //!
 //! The least recently used segments are closed first. A segment with unsynced data stays open, because only
 //! its open descriptor reports a failed writeback. If the process is about to run out of file descriptors,

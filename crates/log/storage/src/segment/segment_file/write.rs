@@ -95,7 +95,7 @@ impl Segment {
 
     /// Call this after a write. Unless the log `has_readers`, frees the older pages of its `published` bytes. The kernel
     /// then reuses them for the next writes, which is cheaper than finding others, and evicts nothing that is being read.
-    pub(crate) fn pass_cached_pages(&self, published: u64, has_readers: bool) {
+    pub(crate) fn free_unread_pages(&self, published: u64, has_readers: bool) {
         let mut writeback = self.writing.lock();
         let end = (published.min(writeback.sent_bytes) / FOLIO_BYTES).saturating_sub(1) * FOLIO_BYTES;
         if end <= writeback.passed_bytes {
