@@ -133,6 +133,9 @@ fn mix_for(mutant: Mutant) -> Option<StubLoad> {
 fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
     match mutant {
         Mutant::AckBeforeFsync | Mutant::FlushReordered => vec![FaultKind::Blackout, FaultKind::SlowDisk],
+        // The rehearsals bring the power cuts.
+        Mutant::BufferUnwritten => vec![FaultKind::SlowDisk],
+        Mutant::StagingOvertaken => vec![FaultKind::SlowDisk, FaultKind::Isolate],
         Mutant::AppliedPastDurable | Mutant::SegmentsUnsynced => {
             vec![FaultKind::Blackout, FaultKind::PowerCut, FaultKind::CutInWrite, FaultKind::SlowDisk]
         }
@@ -182,9 +185,7 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         | Mutant::StagedCutOff
         | Mutant::PointerIntoDeletedSegment
         | Mutant::CutBeforeCopied
-        | Mutant::StagingOvertaken
-        | Mutant::BarrierSkipsStaging
-        | Mutant::BufferUnwritten => Vec::new(),
+        | Mutant::BarrierSkipsStaging => Vec::new(),
         // The load on a queue includes changes of its coordinator. A fault that cuts connections would hide these bugs,
         // because workers can then lose their messages.
         Mutant::ClaimsIgnored

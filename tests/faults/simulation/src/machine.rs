@@ -26,7 +26,7 @@ use crate::seeded_random::SeededRandom;
 use crate::trace::Trace;
 
 /// Small journal files, so that the node recycles them often.
-const JOURNAL: JournalOptions = JournalOptions {
+pub(crate) const JOURNAL: JournalOptions = JournalOptions {
     file_bytes: 64 << 10,
     first_file_bytes: 32 << 10,
     checkpoint_bytes: 128 << 10,

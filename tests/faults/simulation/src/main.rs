@@ -35,6 +35,7 @@ mod network;
 mod partition;
 mod process;
 mod queue_checker;
+mod rehearsal;
 mod replicas;
 mod run;
 mod seed_runner;

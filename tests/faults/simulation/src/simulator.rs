@@ -16,6 +16,7 @@ use crate::faults::{FaultKind, Schedule};
 use crate::links::Links;
 use crate::machine::{Machine, NodeState};
 use crate::process::Process;
+use crate::rehearsal::Rehearsal;
 use crate::run::TICK;
 use crate::seeded_random::SeededRandom;
 use crate::trace::Trace;
@@ -89,6 +90,8 @@ pub(crate) struct Simulator<'a> {
     damaged_batches: BTreeSet<(String, i64)>,
     /// Target of [`Order::CopyDisk`].
     snapshot: SimDisk,
+    /// For the machines whose disks are intact, by their index.
+    rehearsals: BTreeMap<usize, Rehearsal>,
     /// What a crash has cost a node whose disk is intact. A repair would hide this from the clients.
     pub(crate) loss: Option<String>,
     trace: Arc<Trace>,
@@ -118,6 +121,7 @@ impl<'a> Simulator<'a> {
             is_damaged: false,
             damaged_batches: BTreeSet::new(),
             snapshot: SimDisk::new(seed),
+            rehearsals: BTreeMap::new(),
             loss: None,
             trace,
         };
@@ -135,6 +139,7 @@ impl<'a> Simulator<'a> {
         self.has_faults = true;
         if !self.schedule.kinds.is_empty() {
             self.after(0, Action::Fault);
+            self.rehearsals = (0..self.machines.len()).map(|index| (index, Rehearsal::default())).collect();
         }
         if !self.clients.members.is_empty() {
             self.after(self.member_chance.within(500..4000), Action::CrashMember);
@@ -208,7 +213,19 @@ impl<'a> Simulator<'a> {
         self.processes.values_mut().for_each(|process| process.step(self.sim.elapsed(), TICK));
         self.sim.step()?;
         self.supervise();
+        self.rehearse_power_cuts();
         Ok(())
+    }
+
+    fn rehearse_power_cuts(&mut self) {
+        for (index, rehearsal) in &mut self.rehearsals {
+            let machine = &self.machines[*index];
+            if machine.state() == NodeState::Running
+                && let Some(damage) = rehearsal.damage(&machine.disk)
+            {
+                self.loss.get_or_insert(format!("a power cut would damage {} now: {damage}", machine.name));
+            }
+        }
     }
 
     /// Restarts exited nodes after a delay, as a service manager would.
@@ -428,6 +445,9 @@ impl<'a> Simulator<'a> {
         let is_up = self.machines[index].state() != NodeState::Down;
         let others = self.others(&name);
         let other = self.chance.pick(&others).clone();
+        if matches!(kind, FaultKind::BitFlip | FaultKind::DamagedBatches | FaultKind::FailedSync) {
+            self.rehearsals.remove(&index);
+        }
         match kind {
             FaultKind::Kill if is_up => {
                 self.kill(index);

@@ -52,6 +52,11 @@ impl CommitBatch {
             bytes += next.submission.len() as u64;
             batch.submissions.is_empty() || bytes <= bytes_max
         }) {
+            assert!(
+                !queued.overtakes_line(&next),
+                "group {} overtakes its direct write",
+                next.submission.group
+            );
             batch.bypassed += next.bypassed.unwrap_or(0);
             batch.submissions.push(next.submission);
         }

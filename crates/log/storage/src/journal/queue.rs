@@ -223,6 +223,11 @@ impl Queued {
         }
     }
 
+    /// Returns whether an earlier submission of the same group is still in its line.
+    pub(super) fn overtakes_line(&self, waiting: &Waiting) -> bool {
+        self.lines.get(&waiting.submission.group).is_some_and(|line| line.oldest < waiting.number)
+    }
+
     /// Takes the oldest barrier, unless an earlier submission is still queued.
     pub(super) fn pop_barrier(&mut self) -> Option<Submission> {
         self.is_barrier_due().then(|| self.barriers.pop_front())?.map(|barrier| barrier.submission)
