@@ -6,10 +6,13 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use prost::Message;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::BoxFuture;
 use tonic::server::UnaryService;
 use tonic::{Request, Response, Status};
+
+/// A buffer grows to the size of its message anyway, and tonic would begin each with 8 KiB.
+const BUFFER_BYTES: usize = 512;
 
 /// Sends any message, and leaves it to the receiver to decode one.
 pub(crate) struct ErasedCodec;
@@ -113,6 +116,10 @@ impl Encoder for ErasedCodec {
         message(buffer);
         Ok(())
     }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        BufferSettings::new(BUFFER_BYTES, BUFFER_BYTES)
+    }
 }
 
 impl Decoder for ErasedCodec {
@@ -121,5 +128,9 @@ impl Decoder for ErasedCodec {
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
         Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        BufferSettings::new(BUFFER_BYTES, BUFFER_BYTES)
     }
 }
