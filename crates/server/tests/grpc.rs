@@ -4,6 +4,7 @@ mod conventions;
 mod forwarding;
 mod keyed_client;
 mod keyed_topics;
+mod multiplexed_calls;
 mod producer_order;
 mod read_and_poll;
 mod reflection_and_health;

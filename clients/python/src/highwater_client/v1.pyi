@@ -2576,6 +2576,32 @@ class OpenConnection(_message.Message):
     virtual_host: str
     def __init__(self, node_id: _Optional[int] = ..., protocol: _Optional[str] = ..., address: _Optional[str] = ..., user: _Optional[str] = ..., client: _Optional[str] = ..., is_encrypted: _Optional[bool] = ..., age_ms: _Optional[int] = ..., virtual_host: _Optional[str] = ...) -> None: ...
 
+class MultiplexRequest(_message.Message):
+    __slots__ = ("id", "cancel", "write", "read")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_FIELD_NUMBER: _ClassVar[int]
+    WRITE_FIELD_NUMBER: _ClassVar[int]
+    READ_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    cancel: bool
+    write: WriteRequest
+    read: ReadRequest
+    def __init__(self, id: _Optional[int] = ..., cancel: _Optional[bool] = ..., write: _Optional[_Union[WriteRequest, _Mapping]] = ..., read: _Optional[_Union[ReadRequest, _Mapping]] = ...) -> None: ...
+
+class MultiplexResponse(_message.Message):
+    __slots__ = ("id", "status_code", "error", "write", "read")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    STATUS_CODE_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    WRITE_FIELD_NUMBER: _ClassVar[int]
+    READ_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    status_code: int
+    error: ErrorDetail
+    write: WriteResponse
+    read: ReadResponse
+    def __init__(self, id: _Optional[int] = ..., status_code: _Optional[int] = ..., error: _Optional[_Union[ErrorDetail, _Mapping]] = ..., write: _Optional[_Union[WriteResponse, _Mapping]] = ..., read: _Optional[_Union[ReadResponse, _Mapping]] = ...) -> None: ...
+
 class CreateQueueRequest(_message.Message):
     __slots__ = ("name", "dead_letter_queue", "delivery_limit", "message_ttl_ms", "max_messages", "max_bytes", "overflow", "max_priority", "expires_ms", "virtual_host", "order_by")
     NAME_FIELD_NUMBER: _ClassVar[int]

@@ -217,6 +217,10 @@ pub const FORWARD_NARROW_WINDOW_BYTES: u32 = 16 << 10;
 /// The connection's flow-control window must have room for the data of all calls, so that one slow reader
 /// cannot block the others.
 pub const FORWARD_CALLS_PER_CONNECTION_MAX: usize = 128;
+/// A node stops reading a stream of calls while more than this number are unanswered.
+pub const MULTIPLEXED_CALLS_MAX: usize = 256;
+/// It also stops while their requests take more memory than this.
+pub const MULTIPLEXED_BYTES_MAX: usize = 1 << 20;
 /// Flow-control window of a forwarded call.
 pub const FORWARD_STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// The same on the first connection for calls that do not wait. A page of a backlog then needs no further round trip.

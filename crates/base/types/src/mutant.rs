@@ -193,11 +193,13 @@ pub enum Mutant {
     BarrierSkipsStaging,
     /// A checkpoint lists batches that are only in the write buffer (R12).
     BufferUnwritten,
+    /// A node takes the unanswered calls of a broken stream for calls that the leader has not begun.
+    BrokenStreamUnsent,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 89] = [
+    pub const ALL: [Self; 90] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::AppliedPastDurable,
@@ -287,6 +289,7 @@ impl Mutant {
         Self::StagingOvertaken,
         Self::BarrierSkipsStaging,
         Self::BufferUnwritten,
+        Self::BrokenStreamUnsent,
     ];
 }
 

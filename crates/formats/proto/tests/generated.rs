@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 18] = [
+const FILES: [&str; 20] = [
     "highwater/internal/v1/activity_service.proto",
     "highwater/internal/v1/cluster_service.proto",
+    "highwater/internal/v1/forward_service.proto",
     "highwater/internal/v1/share_group_service.proto",
     "highwater/v1/access_service.proto",
     "highwater/v1/admin_service.proto",
@@ -19,6 +20,7 @@ const FILES: [&str; 18] = [
     "highwater/v1/http_api.proto",
     "highwater/v1/log_service.proto",
     "highwater/v1/monitor_service.proto",
+    "highwater/v1/multiplex_service.proto",
     "highwater/v1/queue_service.proto",
     "highwater/v1/rabbit_mq_service.proto",
     "highwater/v1/record_service.proto",

@@ -11,7 +11,7 @@ use prost_types::{
 
 const PACKAGE: &str = "highwater.v1";
 /// Files whose messages are top-level classes in Java. The others were released with nested classes, which programs name.
-const JAVA_MULTIPLE_FILES: [&str; 2] = ["record_service", "work_service"];
+const JAVA_MULTIPLE_FILES: [&str; 3] = ["multiplex_service", "record_service", "work_service"];
 
 // Field numbers in descriptor.proto. The source info stores each comment with the path of the element that it
 // describes: a sequence of these field numbers and indexes.

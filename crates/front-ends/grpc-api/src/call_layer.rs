@@ -37,12 +37,12 @@ use tower_service::Service;
 
 use self::deadline::Deadline;
 use self::outbound_body::OutboundBody;
-use self::tracked_call::TrackedCall;
 use crate::HEALTH_CHECK_BYTES_MAX;
 
 pub use self::call_stats::CallStats;
 pub(crate) use self::outbound_body::OutboundPermits;
-pub(crate) use self::tracked_call::record_topic;
+pub(crate) use self::stub_retries::as_stub_sees;
+pub(crate) use self::tracked_call::{TrackedCall, record_topic};
 
 /// Path prefix of the health and reflection services. The gRPC libraries that implement them do not end open
 /// streams on shutdown, so this layer ends them. Otherwise, one client with an open stream could delay the

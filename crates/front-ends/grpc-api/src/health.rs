@@ -13,9 +13,10 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
 /// Services that are of no use without a majority.
-const DATA_SERVICES: [&str; 7] = [
+const DATA_SERVICES: [&str; 8] = [
     v1::group_service_server::SERVICE_NAME,
     v1::log_service_server::SERVICE_NAME,
+    v1::multiplex_service_server::SERVICE_NAME,
     v1::queue_service_server::SERVICE_NAME,
     v1::record_service_server::SERVICE_NAME,
     v1::schema_service_server::SERVICE_NAME,

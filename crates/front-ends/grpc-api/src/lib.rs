@@ -9,12 +9,15 @@ mod backup_service;
 mod call_layer;
 mod commit_stream;
 mod date_header;
+mod forward_service;
 mod group_service;
 mod group_session;
 mod health;
 mod log_service;
 mod login_layer;
 mod monitor_service;
+mod multiplex_service;
+mod multiplexed_calls;
 mod queue_service;
 mod rabbitmq_service;
 mod record_service;
@@ -40,12 +43,14 @@ use highwater_listener::{Budgets, ClientConnection};
 use highwater_management::Management;
 use highwater_monitor::Monitor;
 use highwater_proto::DESCRIPTORS;
+use highwater_proto::internal::v1::forward_service_server::ForwardServiceServer;
 use highwater_proto::v1::access_service_server::AccessServiceServer;
 use highwater_proto::v1::admin_service_server::AdminServiceServer;
 use highwater_proto::v1::backup_service_server::BackupServiceServer;
 use highwater_proto::v1::group_service_server::GroupServiceServer;
 use highwater_proto::v1::log_service_server::LogServiceServer;
 use highwater_proto::v1::monitor_service_server::MonitorServiceServer;
+use highwater_proto::v1::multiplex_service_server::MultiplexServiceServer;
 use highwater_proto::v1::queue_service_server::QueueServiceServer;
 use highwater_proto::v1::rabbit_mq_service_server::RabbitMqServiceServer;
 use highwater_proto::v1::record_service_server::RecordServiceServer;
@@ -131,6 +136,7 @@ struct Api {
     console_url: Option<Arc<str>>,
     /// Memory budget for responses that clients have not received yet.
     outbound: OutboundBudget,
+    calls: Arc<CallStats>,
     stopping: CancellationToken,
 }
 
@@ -139,6 +145,7 @@ impl Api {
         routes
             .add_service(grpc_server!(LogServiceServer, self.clone()))
             .add_service(grpc_server!(RecordServiceServer, self.clone()))
+            .add_service(grpc_server!(MultiplexServiceServer, self.clone()))
             .add_service(grpc_server!(GroupServiceServer, self.clone()))
             .add_service(grpc_server!(QueueServiceServer, self.clone()))
             .add_service(grpc_server!(RabbitMqServiceServer, self.clone()))
@@ -195,6 +202,7 @@ impl Grpc {
                 monitor,
                 console_url,
                 outbound,
+                calls: Arc::clone(&calls),
                 stopping: stopping.clone(),
             };
             let calls = CallLayer::new(calls, budgets, stopped);
@@ -213,6 +221,7 @@ impl Grpc {
                 .layer(calls)
                 .layer(LoginLayer { login: access.login(), access: Some(access) })
                 .add_routes(api.add_services(for_nodes))
+                .add_service(grpc_server!(ForwardServiceServer, api.clone()))
                 .add_service(reflection)
                 .add_service(older_reflection)
                 .add_service(health);

@@ -157,9 +157,11 @@ impl LoginLayer {
         let connection = request.extensions().get::<ConnectionInfo>().cloned();
         let owner = connection.as_ref().and_then(|connection| connection.owner.certified().cloned());
         let entrance = connection.as_ref().map_or(Entrance::Clients, |connection| connection.entrance);
-        if entrance == Entrance::Nodes {
-            let issued_at = connection.and_then(|connection| connection.owner.issued_at());
-            let rights = self.rights_of_node(owner.as_ref(), issued_at, request.headers())?;
+        if let Some(connection) = connection.as_ref().filter(|_| entrance == Entrance::Nodes) {
+            let rights = match &self.access {
+                Some(access) => rights_of_node(access, connection, request.headers())?,
+                None => Rights::of_node(),
+            };
             request.extensions_mut().insert(rights);
             return Ok(());
         }
@@ -201,25 +203,26 @@ impl LoginLayer {
         request.extensions_mut().insert(rights);
         Ok(())
     }
+}
 
-    /// Returns the rights for a call from another node. A forwarded call has the rights of the client that sent it.
-    fn rights_of_node(
-        &self,
-        owner: Option<&CertificateOwner>,
-        issued_at: Option<TimestampMs>,
-        headers: &HeaderMap,
-    ) -> Result<Rights, BrokerError> {
-        let Some(access) = &self.access else { return Ok(Rights::of_node()) };
-        // Check this for every call, because the connection of a removed node stays open for a moment.
-        let is_member =
-            matches!(owner, Some(CertificateOwner::Node(node)) if access.is_member(*node, issued_at));
-        if !is_member {
-            let message = "the node is not in the cluster, its certificate is from before its removal, or this node does \
-                           not know it yet";
-            return Err(BrokerError::new(ErrorCode::Unavailable, message));
-        }
-        caller_named_in(headers, access)
+/// Returns the rights for a call on the peer port. A forwarded call has the rights of the client that sent it.
+pub(crate) fn rights_of_node(
+    access: &Access,
+    connection: &ConnectionInfo,
+    headers: &HeaderMap,
+) -> Result<Rights, BrokerError> {
+    // Without logins, the first node has checked a forwarded call.
+    if access.login() == Login::NotRequired {
+        return Ok(Rights::of_node());
     }
+    // Check this for every call, because the connection of a removed node stays open for a moment.
+    let (owner, issued_at) = (connection.owner.certified(), connection.owner.issued_at());
+    if !matches!(owner, Some(CertificateOwner::Node(node)) if access.is_member(*node, issued_at)) {
+        let message = "the node is not in the cluster, its certificate is from before its removal, or this node does \
+                       not know it yet";
+        return Err(BrokerError::new(ErrorCode::Unavailable, message));
+    }
+    caller_named_in(headers, access)
 }
 
 /// Accepts a call between nodes on the client port if it bootstraps a cluster or comes from a starting node.
@@ -235,7 +238,7 @@ fn admit_start<Body>(request: &mut http::Request<Body>, node: StartingNode) -> R
     Ok(())
 }
 
-fn only_for_nodes() -> BrokerError {
+pub(crate) fn only_for_nodes() -> BrokerError {
     let message = "only nodes of the cluster may call this, on the port that they have for each other";
     BrokerError::new(ErrorCode::AccessDenied, message)
 }

@@ -13,7 +13,7 @@ use crate::Api;
 use crate::call_layer::{OutboundPermits, record_topic};
 
 /// Such a response is smaller than the buffers of its call, and needs no task that watches its client.
-const UNCOUNTED_OFFSETS_MAX: usize = 500;
+const UNCOUNTED_BYTES_MAX: usize = 4 << 10;
 
 #[highwater_macros::grpc_service]
 impl RecordService for Api {
@@ -29,24 +29,21 @@ impl RecordService for Api {
         record_topic(&request.get_ref().topic);
         let (session, connection) = (self.session(&request), ConnectionInfo::of(&request));
         let written = session.write(request.into_inner()).await.map_err(status)?;
-        let is_short = written.offsets.len() <= UNCOUNTED_OFFSETS_MAX;
-        if is_short {
-            return Ok(Response::new(written));
-        }
         Ok(self.counted_response(written, EncodedFields::default(), connection.as_ref()))
     }
 
     async fn read(&self, request: Request<v1::ReadRequest>) -> Result<Response<v1::ReadResponse>, Status> {
         record_topic(&request.get_ref().topic);
         let (session, connection) = (self.read_session(&request), ConnectionInfo::of(&request));
-        let page = self.unless_stopping(session.read(request.into_inner())).await?;
+        let page = self.unless_stopping(session.read(request.into_inner())).await.map_err(status)?;
         Ok(self.counted_response(page, EncodedFields::default(), connection.as_ref()))
     }
 
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
         let (session, connection) = (self.read_session(&request), ConnectionInfo::of(&request));
         let host = connection.as_ref().and_then(|connection| connection.peer);
-        let (page, records) = self.unless_stopping(session.poll_group(host, request.into_inner())).await?;
+        let (page, records) =
+            self.unless_stopping(session.poll_group(host, request.into_inner())).await.map_err(status)?;
         Ok(self.counted_response(page, records, connection.as_ref()))
     }
 
@@ -60,30 +57,42 @@ impl RecordService for Api {
 
 impl Api {
     /// A call that waits for records does not delay a shutdown.
-    async fn unless_stopping<T>(&self, call: BoxFuture<'_, Result<T, BrokerError>>) -> Result<T, Status> {
+    pub(crate) async fn unless_stopping<T>(
+        &self,
+        call: BoxFuture<'_, Result<T, BrokerError>>,
+    ) -> Result<T, BrokerError> {
         tokio::select! {
             biased;
-            page = call => page.map_err(status),
-            () = self.stopping.cancelled() => Err(status(shutting_down())),
+            page = call => page,
+            () = self.stopping.cancelled() => Err(shutting_down()),
         }
     }
 
-    /// Counts the response toward the outbound budget.
+    /// Counts a response toward the outbound budget, unless it is small.
+    pub(crate) fn count_response(
+        &self,
+        bytes: usize,
+        connection: Option<&ConnectionInfo>,
+    ) -> Option<OutboundPermit> {
+        (bytes > UNCOUNTED_BYTES_MAX).then(|| OutboundPermit::new(&self.outbound, bytes, connection))
+    }
+
     fn counted_response<T: prost::Message>(
         &self,
         message: T,
         encoded: EncodedFields,
         connection: Option<&ConnectionInfo>,
     ) -> Response<T> {
-        let outbound = OutboundPermits::default();
-        outbound.add(OutboundPermit::new(
-            &self.outbound,
-            message.encoded_len() + encoded.size_bytes(),
-            connection,
-        ));
+        let bytes = message.encoded_len() + encoded.size_bytes();
         let mut response = Response::new(message);
-        response.extensions_mut().insert(outbound);
-        response.extensions_mut().insert(encoded);
+        if let Some(permit) = self.count_response(bytes, connection) {
+            let outbound = OutboundPermits::default();
+            outbound.add(permit);
+            response.extensions_mut().insert(outbound);
+        }
+        if !encoded.0.is_empty() {
+            response.extensions_mut().insert(encoded);
+        }
         response
     }
 }

@@ -9,7 +9,9 @@
 
 mod caller;
 mod connection_pool;
+mod multiplexer;
 mod produce_upstream;
+mod small_calls;
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -27,12 +29,15 @@ use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::monitor_service_client::MonitorServiceClient;
 use highwater_types::topic_name::DELAYED_TOPIC;
 use highwater_types::{ErrorCode, NodeId, PartitionIndex, limits};
+use http::HeaderMap;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, ConnectError, Request, Response, Status};
 
 use self::connection_pool::{Lane, Metered, Pool};
+use self::multiplexer::Multiplexer;
 use crate::access::Rights;
 use crate::convert::broker_error::from_status;
 use crate::dial::Dial;
@@ -81,7 +86,13 @@ pub struct Forwarding {
     node: NodeId,
     /// Rights of the client that sent the calls. The other node checks them again.
     sender: Rights,
-    pool: Arc<Pool>,
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    pool: Pool,
+    /// By the client address of their node.
+    multiplexers: Mutex<BTreeMap<String, Multiplexer>>,
 }
 
 /// A gRPC client for one call to another node, and the connection pool slot for that call.
@@ -95,12 +106,14 @@ pub struct PooledClient<C> {
 impl Forwarding {
     /// Creates an instance for calls forwarded by `node`. Connections are opened on first use.
     pub fn new(node: NodeId, dial: Dial, known: KnownNodes, received_bytes_max: usize) -> Self {
-        Self { node, sender: Rights::of_node(), pool: Arc::new(Pool::new(dial, known, received_bytes_max)) }
+        let shared =
+            Shared { pool: Pool::new(dial, known, received_bytes_max), multiplexers: Mutex::default() };
+        Self { node, sender: Rights::of_node(), shared: Arc::new(shared) }
     }
 
     /// Returns an instance that forwards the calls of one client. It shares the connections.
     pub fn on_behalf_of(&self, sender: &Rights) -> Self {
-        Self { sender: sender.clone(), ..self.clone() }
+        Self { node: self.node, sender: sender.clone(), shared: Arc::clone(&self.shared) }
     }
 
     /// Returns the node to which a call must be forwarded. Returns `None` if this node leads the partition,
@@ -130,17 +143,25 @@ impl Forwarding {
 
     /// Creates a request that is marked as forwarded.
     pub fn request<T>(&self, message: T) -> Request<T> {
+        let mut request = self.marked(message);
+        self.describe_call(request.metadata_mut().as_mut());
+        request
+    }
+
+    fn marked<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.metadata_mut().insert(FORWARDED, MetadataValue::from(self.node.0));
-        let headers = request.metadata_mut().as_mut();
+        request
+    }
+
+    fn describe_call(&self, headers: &mut HeaderMap) {
         propagate_request_id(headers);
         caller::name_in(headers, &self.sender);
-        request
     }
 
     /// Returns a client for `LogService` calls with small responses.
     pub fn log(&self, leader: &LeaderHint) -> Result<PooledClient<LogServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&leader.address, Lane::Prompt)?;
+        let (channel, slot) = self.shared.pool.channel(&leader.address, Lane::Prompt)?;
         Ok(PooledClient { client: grpc_client!(LogServiceClient, channel), slot })
     }
 
@@ -151,7 +172,7 @@ impl Forwarding {
         leader: &LeaderHint,
         wait: Duration,
     ) -> Result<PooledClient<LogServiceClient<Metered>>, BrokerError> {
-        let (channel, slot) = self.pool.metered(&leader.address, Lane::of(wait))?;
+        let (channel, slot) = self.shared.pool.metered(&leader.address, Lane::of(wait))?;
         Ok(PooledClient { client: grpc_client!(LogServiceClient, channel), slot })
     }
 
@@ -160,7 +181,7 @@ impl Forwarding {
         &self,
         leader: &LeaderHint,
     ) -> Result<PooledClient<AdminServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&leader.address, Lane::Prompt)?;
+        let (channel, slot) = self.shared.pool.channel(&leader.address, Lane::Prompt)?;
         Ok(PooledClient { client: grpc_client!(AdminServiceClient, channel), slot })
     }
 
@@ -168,17 +189,7 @@ impl Forwarding {
         &self,
         node: &LeaderHint,
     ) -> Result<PooledClient<ClusterServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&node.address, Lane::Prompt)?;
-        Ok(PooledClient { client: grpc_client!(ClusterServiceClient, channel), slot })
-    }
-
-    /// Like [`Self::records`], for `ReadKey`.
-    pub fn keys(
-        &self,
-        leader: &LeaderHint,
-        wait: Duration,
-    ) -> Result<PooledClient<ClusterServiceClient<Metered>>, BrokerError> {
-        let (channel, slot) = self.pool.metered(&leader.address, Lane::of(wait))?;
+        let (channel, slot) = self.shared.pool.channel(&node.address, Lane::Prompt)?;
         Ok(PooledClient { client: grpc_client!(ClusterServiceClient, channel), slot })
     }
 
@@ -187,7 +198,7 @@ impl Forwarding {
         &self,
         node: &LeaderHint,
     ) -> Result<PooledClient<MonitorServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&node.address, Lane::Prompt)?;
+        let (channel, slot) = self.shared.pool.channel(&node.address, Lane::Prompt)?;
         Ok(PooledClient { client: grpc_client!(MonitorServiceClient, channel), slot })
     }
 
@@ -196,7 +207,7 @@ impl Forwarding {
         &self,
         node: &LeaderHint,
     ) -> Result<PooledClient<ActivityServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&node.address, Lane::Prompt)?;
+        let (channel, slot) = self.shared.pool.channel(&node.address, Lane::Prompt)?;
         Ok(PooledClient { client: grpc_client!(ActivityServiceClient, channel), slot })
     }
 
@@ -206,7 +217,7 @@ impl Forwarding {
         coordinator: &LeaderHint,
         wait: Duration,
     ) -> Result<PooledClient<ShareGroupServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&coordinator.address, Lane::of(wait))?;
+        let (channel, slot) = self.shared.pool.channel(&coordinator.address, Lane::of(wait))?;
         Ok(PooledClient { client: grpc_client!(ShareGroupServiceClient, channel), slot })
     }
 
@@ -216,7 +227,7 @@ impl Forwarding {
         leader: &LeaderHint,
         wait: Duration,
     ) -> Result<PooledClient<GroupServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&leader.address, Lane::of(wait))?;
+        let (channel, slot) = self.shared.pool.channel(&leader.address, Lane::of(wait))?;
         Ok(PooledClient { client: grpc_client!(GroupServiceClient, channel), slot })
     }
 }

@@ -146,6 +146,10 @@ fn request(path: &str) -> Bytes {
         "ProduceStream" => {
             v1::ProduceStreamRequest { request: Some(Default::default()), ..Default::default() }.encode_to_vec()
         }
+        "Multiplex" => {
+            let call = Some(v1::multiplex_request::Call::Read(Default::default()));
+            v1::MultiplexRequest { id: 1, call }.encode_to_vec()
+        }
         "CommitStream" => {
             v1::CommitStreamRequest { request: Some(Default::default()), ..Default::default() }.encode_to_vec()
         }

@@ -122,7 +122,7 @@ fn mix_for(mutant: Mutant) -> Option<StubLoad> {
         | Mutant::QuarantineStays
         | Mutant::BatchNotFetched => Some(StubLoad::Off),
         Mutant::WriteRepeats | Mutant::PollCommitsAhead => Some(StubLoad::Group),
-        Mutant::ExpectedOffsetIgnoresInFlight => Some(StubLoad::Race),
+        Mutant::ExpectedOffsetIgnoresInFlight | Mutant::BrokenStreamUnsent => Some(StubLoad::Race),
         Mutant::LeaseLostInFailover => Some(StubLoad::Work),
         Mutant::KeyIgnoresInFlight | Mutant::KeyWatchEndsWithCaller => Some(StubLoad::Keys),
         _ => None,
@@ -136,6 +136,7 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         // The rehearsals bring the power cuts.
         Mutant::BufferUnwritten => vec![FaultKind::SlowDisk],
         Mutant::StagingOvertaken => vec![FaultKind::SlowDisk, FaultKind::Isolate],
+        Mutant::BrokenStreamUnsent => vec![FaultKind::Drop],
         Mutant::AppliedPastDurable | Mutant::SegmentsUnsynced => {
             vec![FaultKind::Blackout, FaultKind::PowerCut, FaultKind::CutInWrite, FaultKind::SlowDisk]
         }

@@ -19,11 +19,19 @@ pub(super) fn is_of_stub(request: &http::Request<Body>) -> bool {
 
 pub(super) fn for_retry_policy(response: http::Response<Body>) -> http::Response<Body> {
     match Status::from_header_map(response.headers()).as_ref().and_then(ErrorDetail::from_status) {
-        Some(detail) if matches!(detail.error_code(), Some(ErrorCode::Throttled | ErrorCode::NoSpace)) => {
-            ErrorDetail { code: ErrorCode::Unavailable.name().to_owned(), retriable: true, ..detail }
-                .into_status()
-                .into_http()
-        }
+        Some(detail) if is_shortage(&detail) => as_stub_sees(detail).into_status().into_http(),
         _ => response,
     }
+}
+
+/// Returns the error that these services report in place of this one.
+pub(crate) fn as_stub_sees(detail: ErrorDetail) -> ErrorDetail {
+    match is_shortage(&detail) {
+        true => ErrorDetail { code: ErrorCode::Unavailable.name().to_owned(), retriable: true, ..detail },
+        false => detail,
+    }
+}
+
+fn is_shortage(detail: &ErrorDetail) -> bool {
+    matches!(detail.error_code(), Some(ErrorCode::Throttled | ErrorCode::NoSpace))
 }

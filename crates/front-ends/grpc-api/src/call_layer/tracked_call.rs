@@ -3,16 +3,21 @@
 mod log_slow_calls;
 
 use std::cell::Cell;
+use std::future::poll_fn;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use highwater_gateway::BrokerError;
+use highwater_gateway::convert::broker_error::detail;
 use highwater_gateway::request_id::{CURRENT_REQUEST_ID, RequestId, continue_trace};
 use highwater_listener::connection::ConnectionInfo;
-use http::HeaderValue;
+use highwater_proto::v1::ErrorDetail;
+use http::{HeaderMap, HeaderValue};
 use tokio::time::Instant;
-use tonic::Code;
 use tonic::body::Body;
+use tonic::{Code, Status};
 use tracing::Span;
 use tracing::field::Empty;
 
@@ -37,7 +42,7 @@ pub(crate) fn record_topic(topic: &str) {
 }
 
 /// A call in progress. Counts as cancelled if it is dropped before [`TrackedCall::end`] is called.
-pub(super) struct TrackedCall {
+pub(crate) struct TrackedCall {
     stats: Arc<CallStats>,
     method: Arc<MethodStats>,
     id: RequestId,
@@ -51,14 +56,24 @@ pub(super) struct TrackedCall {
 
 impl TrackedCall {
     pub(super) fn begin(stats: &Arc<CallStats>, request: &http::Request<Body>) -> Self {
-        let method = Arc::clone(stats.method(request.uri().path()));
-        method.begun.fetch_add(1, Relaxed);
-        let id = RequestId::of(request.headers(), stats.node, stats.begun.fetch_add(1, Relaxed));
         let peer = request.extensions().get::<ConnectionInfo>().and_then(|connection| connection.peer);
+        Self::of(stats, request.uri().path(), request.headers(), peer)
+    }
+
+    /// Begins a call that may have no request of its own.
+    pub(crate) fn of(
+        stats: &Arc<CallStats>,
+        path: &str,
+        headers: &HeaderMap,
+        peer: Option<SocketAddr>,
+    ) -> Self {
+        let method = Arc::clone(stats.method(path));
+        method.begun.fetch_add(1, Relaxed);
+        let id = RequestId::of(headers, stats.node, stats.begun.fetch_add(1, Relaxed));
         let span = tracing::debug_span!(
             target: TARGET,
             "call",
-            otel.name = %request.uri().path().trim_start_matches('/'),
+            otel.name = %path.trim_start_matches('/'),
             otel.kind = "server",
             request_id = %id,
             peer = peer.map(display),
@@ -67,7 +82,7 @@ impl TrackedCall {
             otel.status_code = Empty,
         );
         if !span.is_disabled() {
-            continue_trace(&span, request.headers());
+            continue_trace(&span, headers);
         }
         Self {
             stats: Arc::clone(stats),
@@ -95,6 +110,17 @@ impl TrackedCall {
             self.topic = Some(topic);
         }
         done
+    }
+
+    /// Runs all the work of the call, and ends it.
+    pub(crate) async fn run<T>(
+        mut self,
+        work: impl Future<Output = Result<T, BrokerError>>,
+    ) -> Result<T, ErrorDetail> {
+        let mut work = pin!(work);
+        let result = poll_fn(|context| self.within(|| work.as_mut().poll(context))).await.map_err(detail);
+        self.end(&result.as_ref().map_or_else(|error| error.clone().into_status(), |_| Status::ok("")));
+        result
     }
 
     fn count(&self, code: Code) {

@@ -17,7 +17,7 @@ use super::page_reader::{FETCH_BYTES_MAX, SEARCH_TIME};
 use super::{PAGE_RECORDS_MAX, Page, PageOptions, Position, Topic, wait_time};
 use crate::ReadSession;
 use highwater_gateway::convert::record_format::{size_bytes, structured};
-use highwater_gateway::forward::{CallKind, PooledClient, await_response, deadline_after, missing_result};
+use highwater_gateway::forward::{deadline_after, missing_result};
 use highwater_gateway::{convert, to};
 
 /// The position of a reader that begins wherever the log does. It saves asking the leader for that offset.
@@ -150,9 +150,7 @@ async fn read_at(
 ) -> Result<ReadKeyResponse, BrokerError> {
     let Some(leader) = leader else { return read_here(&session.broker, request).await };
     let wait = Duration::from_millis(request.max_wait_ms.into());
-    let PooledClient { mut client, slot: _slot } = session.forwarding.keys(leader, wait)?;
-    let deadline = deadline_after(wait + SEARCH_TIME_MAX);
-    await_response(leader, CallKind::Read, deadline, client.read_key(session.forwarding.request(request))).await
+    session.forwarding.read_key(leader, request, deadline_after(wait + SEARCH_TIME_MAX)).await
 }
 
 async fn read_here(broker: &Broker, request: ReadKeyRequest) -> Result<ReadKeyResponse, BrokerError> {

@@ -17,9 +17,7 @@ use highwater_types::{Offset, PartitionIndex};
 
 use super::sized;
 use crate::convert::broker_error::{detail, from_detail};
-use crate::forward::{
-    CallKind, Forwarding, Origin, PooledClient, await_response, deadline_after, missing_result,
-};
+use crate::forward::{Forwarding, Origin, deadline_after, missing_result};
 use crate::{Session, convert, to};
 
 /// The base offset of each batch, in order.
@@ -75,10 +73,8 @@ pub(super) async fn append_at(
     leader: &LeaderHint,
     request: AppendBatchesRequest,
 ) -> Result<Outcomes, BrokerError> {
-    let PooledClient { mut client, slot: _slot } = forwarding.cluster(leader)?;
     let deadline = deadline_after(Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT));
-    let call = client.append_batches(forwarding.request(request));
-    let response = await_response(leader, CallKind::Write, deadline, call).await?;
+    let response = forwarding.append_batches(leader, request, deadline).await?;
     let outcomes = response.outcomes.into_iter().map(|appended| match appended.outcome {
         Some(Outcome::BaseOffset(offset)) => Ok(Offset(offset)),
         Some(Outcome::Error(error)) => Err(from_detail(error)),

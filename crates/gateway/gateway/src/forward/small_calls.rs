@@ -1,0 +1,101 @@
+//! The calls that share a node's [`Multiplexer`] if it takes them, and otherwise go by themselves.
+
+use std::time::Duration;
+
+use highwater_broker::{BrokerError, LeaderHint};
+use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
+use highwater_proto::internal::v1::forward_request::Call;
+use highwater_proto::internal::v1::forward_response::Outcome;
+use highwater_proto::internal::v1::forward_service_client::ForwardServiceClient;
+use highwater_proto::internal::v1::{
+    AppendBatchesRequest, AppendBatchesResponse, ReadKeyRequest, ReadKeyResponse,
+};
+use http::HeaderMap;
+use tokio::time::Instant;
+use tonic::Response;
+
+use super::connection_pool::Lane;
+use super::multiplexer::{MultiplexedCall, Multiplexer};
+use super::{CallKind, Forwarding, PooledClient, await_response, missing_result};
+use crate::grpc_client;
+
+impl Forwarding {
+    /// Calls `AppendBatches`.
+    pub(crate) async fn append_batches(
+        &self,
+        leader: &LeaderHint,
+        request: AppendBatchesRequest,
+        deadline: Instant,
+    ) -> Result<AppendBatchesResponse, BrokerError> {
+        match self.multiplex(leader, request, Call::AppendBatches) {
+            Ok(call) => match await_outcome(leader, CallKind::Write, deadline, call).await? {
+                Outcome::AppendBatches(response) => Ok(response),
+                _ => Err(missing_result()),
+            },
+            Err(request) => {
+                let PooledClient { mut client, slot: _slot } = self.cluster(leader)?;
+                let call = Box::pin(client.append_batches(self.request(request)));
+                await_response(leader, CallKind::Write, deadline, call).await
+            }
+        }
+    }
+
+    /// Calls `ReadKey`.
+    pub async fn read_key(
+        &self,
+        leader: &LeaderHint,
+        request: ReadKeyRequest,
+        deadline: Instant,
+    ) -> Result<ReadKeyResponse, BrokerError> {
+        let lane = Lane::of(Duration::from_millis(request.max_wait_ms.into()));
+        let sent =
+            if lane == Lane::Prompt { self.multiplex(leader, request, Call::ReadKey) } else { Err(request) };
+        match sent {
+            Ok(call) => match await_outcome(leader, CallKind::Read, deadline, call).await? {
+                Outcome::ReadKey(response) => Ok(response),
+                _ => Err(missing_result()),
+            },
+            Err(request) => {
+                let (channel, _slot) = self.shared.pool.metered(&leader.address, lane)?;
+                let mut client = grpc_client!(ClusterServiceClient, channel);
+                await_response(
+                    leader,
+                    CallKind::Read,
+                    deadline,
+                    Box::pin(client.read_key(self.request(request))),
+                )
+                .await
+            }
+        }
+    }
+
+    /// Sends a call on the stream to its node, or gives its message back. Opens a stream for later calls if needed.
+    fn multiplex<T: prost::Message>(
+        &self,
+        leader: &LeaderHint,
+        message: T,
+        call: fn(T) -> Call,
+    ) -> Result<MultiplexedCall, T> {
+        let mut headers = HeaderMap::new();
+        self.describe_call(&mut headers);
+        let mut multiplexers = self.shared.multiplexers.lock();
+        if let Some(multiplexer) = multiplexers.get(&leader.address).filter(|known| !known.is_over()) {
+            return multiplexer.send(&headers, message, call);
+        }
+        multiplexers.retain(|_, known| !known.is_over());
+        if let Ok((channel, slot)) = self.shared.pool.channel(&leader.address, Lane::Prompt) {
+            let client = PooledClient { client: grpc_client!(ForwardServiceClient, channel), slot };
+            multiplexers.insert(leader.address.clone(), Multiplexer::open(client, self.marked(())));
+        }
+        Err(message)
+    }
+}
+
+async fn await_outcome(
+    leader: &LeaderHint,
+    kind: CallKind,
+    deadline: Instant,
+    call: MultiplexedCall,
+) -> Result<Outcome, BrokerError> {
+    await_response(leader, kind, deadline, async { call.outcome().await.map(Response::new) }).await
+}
