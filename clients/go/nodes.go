@@ -50,12 +50,13 @@ type nodes struct {
 	closing    sync.Once
 	goroutines sync.WaitGroup
 
-	mutex       sync.Mutex
-	connections map[lane]map[string]*grpc.ClientConn
-	lastLane    lane
-	addresses   []string
-	clusterID   string
-	current     string
+	mutex        sync.Mutex
+	connections  map[lane]map[string]*grpc.ClientConn
+	multiplexers map[string]*multiplexer
+	lastLane     lane
+	addresses    []string
+	clusterID    string
+	current      string
 	// Whether the current node is known to belong to the cluster. A learned address may have passed to another one.
 	isTrusted bool
 	warnedAt  time.Time
@@ -65,8 +66,8 @@ func newNodes(profile *profile, timeout time.Duration, logger *slog.Logger) *nod
 	life, end := context.WithCancel(context.Background())
 	return &nodes{
 		profile: profile, timeout: timeout, logger: logger, life: life, end: end,
-		connections: map[lane]map[string]*grpc.ClientConn{0: {}},
-		addresses:   distinct(profile.servers), current: profile.servers[0], isTrusted: true,
+		connections: map[lane]map[string]*grpc.ClientConn{0: {}}, multiplexers: map[string]*multiplexer{},
+		addresses: distinct(profile.servers), current: profile.servers[0], isTrusted: true,
 	}
 }
 

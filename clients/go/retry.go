@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
@@ -47,10 +48,12 @@ type retrier struct {
 	timeout time.Duration
 	attempt time.Duration
 	lane    lane
+	// Not for the stubs of a program, whose options and metadata would be lost on a shared stream.
+	multiplexes bool
 }
 
 func (n *nodes) within(timeout time.Duration) retrier {
-	return retrier{nodes: n, timeout: timeout, attempt: attemptDefault}
+	return retrier{nodes: n, timeout: timeout, attempt: attemptDefault, multiplexes: true}
 }
 
 func (n *nodes) records(timeout time.Duration) pb.RecordServiceClient {
@@ -131,7 +134,7 @@ func (r retrier) NewStream(
 }
 
 func (r retrier) try(
-	ctx context.Context, address string, timeout time.Duration, method string, request, response any,
+	ctx context.Context, address string, timeout time.Duration, method string, call frozenCall, response any,
 	options ...grpc.CallOption,
 ) *Error {
 	connection, failure := r.nodes.connection(r.lane, address)
@@ -140,7 +143,15 @@ func (r retrier) try(
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	switch err := connection.Invoke(ctx, method, request, response, options...); {
+	var isDone bool
+	var err error
+	if message, ok := response.(proto.Message); ok && call.field != 0 && r.multiplexes && r.lane == 0 {
+		isDone, err = r.nodes.multiplexer(address, connection).invoke(ctx, call, message)
+	}
+	if !isDone {
+		err = connection.Invoke(ctx, method, call.message(), response, options...)
+	}
+	switch {
 	case err == nil:
 		return nil
 	case r.nodes.life.Err() != nil:
@@ -153,7 +164,7 @@ func (r retrier) try(
 func (r retrier) verify(ctx context.Context, address string) *Error {
 	var cluster pb.DescribeClusterResponse
 	const method = pb.AdminService_DescribeCluster_FullMethodName
-	failure := r.try(ctx, address, probeTimeout, method, &pb.DescribeClusterRequest{}, &cluster)
+	failure := r.try(ctx, address, probeTimeout, method, frozenCall{}, &cluster)
 	if failure == nil && !r.nodes.trust(address, cluster.ClusterId) {
 		return newError(ErrUnavailable, "this address belongs to another cluster")
 	}
@@ -163,21 +174,32 @@ func (r retrier) verify(ctx context.Context, address string) *Error {
 	return failure
 }
 
-// freeze encodes a request once, so that all attempts have the same bytes. It also returns the time that the request
-// may take besides that of an ordinary call.
-func freeze(request any) (frozen proto.Message, extra time.Duration, err error) {
+// A frozenCall is a request that is encoded once, so that all attempts have the same bytes.
+type frozenCall struct {
+	payload []byte
+	// See multiplexedField.
+	field protowire.Number
+}
+
+func (call frozenCall) message() proto.Message {
+	// A message without fields of its own is encoded as exactly its unknown fields.
+	message := &emptypb.Empty{}
+	message.ProtoReflect().SetUnknown(call.payload)
+	return message
+}
+
+// freeze also returns the time that the request may take besides that of an ordinary call.
+func freeze(request any) (frozen frozenCall, extra time.Duration, err error) {
 	message, ok := request.(proto.Message)
 	if !ok {
-		return nil, 0, newError(ErrInvalidRequest, "%T is not a protobuf message", request)
+		return frozen, 0, newError(ErrInvalidRequest, "%T is not a protobuf message", request)
 	}
 	// gRPC would report text that is not UTF-8 as INTERNAL, which looks like a failure of the node.
 	payload, err := proto.Marshal(message)
 	if err != nil {
-		return nil, 0, newError(ErrInvalidRequest, "cannot encode the request: %v", err)
+		return frozen, 0, newError(ErrInvalidRequest, "cannot encode the request: %v", err)
 	}
-	// A message without fields of its own is encoded as exactly its unknown fields.
-	frozen = &emptypb.Empty{}
-	frozen.ProtoReflect().SetUnknown(payload)
+	frozen = frozenCall{payload, multiplexedField(request)}
 	var waitMs uint32
 	switch waiting := request.(type) {
 	case interface{ GetWaitMs() uint32 }:

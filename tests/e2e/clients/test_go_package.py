@@ -215,3 +215,66 @@ def test_close_stops_all_loops_stores_what_was_sent_and_leaves_no_goroutine(run,
     """, "runtime", "sync") == ["true", "true", "1"]
     assert node.records(name) == [("", "first"), ("", "last words")]
     assert node.committed_offsets(name) == {0: (1, 2)}
+
+
+# A node whose answers say how a call has come. On a stream, it ignores the key "hangs", and ends at the key "breaks".
+FAKE_NODE = """
+type fake struct {
+    v1.UnimplementedAdminServiceServer; v1.UnimplementedRecordServiceServer; v1.UnimplementedMultiplexServiceServer
+    cancelled chan bool
+}
+func page(value string) *v1.ReadResponse {
+    return &v1.ReadResponse{OnlyKey: true, IsAtEnd: true, Records: []*v1.StoredRecord{{Value: []byte(value)}}}
+}
+func (fake) DescribeCluster(context.Context, *v1.DescribeClusterRequest) (*v1.DescribeClusterResponse, error) {
+    return &v1.DescribeClusterResponse{}, nil
+}
+func (fake) Read(context.Context, *v1.ReadRequest) (*v1.ReadResponse, error) { return page("alone"), nil }
+func (f fake) Multiplex(stream v1.MultiplexService_MultiplexServer) error {
+    check(stream.SendHeader(nil))
+    for {
+        call, err := stream.Recv()
+        switch key := string(call.GetRead().GetPartitionOfKey()); {
+        case err != nil || key == "breaks": return errors.New("broken")
+        case call.GetCancel(): f.cancelled <- true
+        case key != "hangs": check(stream.Send(&v1.MultiplexResponse{Id: call.Id, Outcome: &v1.MultiplexResponse_Read{Read: page("shared")}}))
+        }
+    }
+}
+"""
+
+
+def test_calls_for_keys_share_a_stream_and_go_by_themselves_without_one(node, tmp_path):
+    body = """
+        listener, server, node := must(net.Listen("tcp", "127.0.0.1:0")), grpc.NewServer(), fake{cancelled: make(chan bool)}
+        v1.RegisterAdminServiceServer(server, node)
+        v1.RegisterRecordServiceServer(server, node)
+        v1.RegisterMultiplexServiceServer(server, node)
+        go server.Serve(listener)
+        log = must(highwater.Connect(ctx, highwater.Options{Servers: listener.Addr().String()}))
+        way := func(key string) string { return string(must(log.Latest(ctx, "accounts", key)).Value()) }
+        for way("ada") != "shared" {}
+        brief, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+        defer cancel()
+        _, err := log.Latest(brief, "accounts", "hangs")
+        fmt.Println(errors.Is(err, context.DeadlineExceeded), <-node.cancelled, way("ada"), way("breaks"))
+        for way("ada") != "shared" {}
+        return log.Close()
+    """
+    source = program(body, imports=["net", "google.golang.org/grpc"]) + FAKE_NODE
+    assert output_of(node, build(tmp_path, source)) == ["true true shared alone"]
+
+
+def test_a_call_on_the_stream_fails_like_one_by_itself(run, node, name):
+    node.run("topic create", f"{name}.keyed", "--config=keyed=true")
+    # The first call goes by itself, and opens the stream.
+    assert set(run("""
+        for range 50 {
+            _, err := log.Latest(ctx, "missing", "ada")
+            fmt.Println(errors.Is(err, highwater.ErrNotFound), status.Code(err))
+            account := must(log.Latest(ctx, topic+".keyed", "ada"))
+            must(log.Append(ctx, account, text("first")))
+            _, err = log.Append(ctx, account, text("late"))
+            fmt.Println(errors.Is(err, highwater.ErrKeyChanged), status.Code(err))
+        }
+    """, "google.golang.org/grpc/status")) == {"true NotFound", "true Aborted"}
