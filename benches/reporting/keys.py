@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from itertools import product
 
 from .few_and_many import few_and_many
 from .lengths import Lengths
@@ -16,6 +17,8 @@ WRITERS, WRITERS_PARTITIONS = 64, 4
 LOADED_EVENTS, RECORDS = 10, [100_000, 10_000_000]
 MEMORY_KEYS = [1_000_000, 10_000_000]
 NATS_KEYS, NATS_EVENTS = 1_000_000, 2
+LOADS = {"the history": False, "the latest value": True}
+CLIENTS = {"the Go package": True, "a stub's separate calls": False}
 PRODUCER_PARTITIONS = 12
 LAG = f'highwater_key_index_lag{{topic="{TOPIC}"}}'
 # A replica indexes about 4,096 records at a time. Fewer wait for a quiet half minute.
@@ -92,11 +95,12 @@ def beside_nats(servers: Servers, plan: Plan) -> Iterator[str]:
         fill(cluster, count, NATS_EVENTS)
     wait_for_index(servers, ours, 3 * UNINDEXED_RECORDS_MAX)
     what = f"load, decide and write among {count:,} keys"
-    yield heading(what, "writes/s", "to NATS", "CPU time to NATS", "attempts to NATS")
-    for name, only_latest in [("the history", False), ("the latest value", True)]:
-        options = ["-keys", count, "-events", NATS_EVENTS, "-workers", WRITERS, f"-latest={only_latest}", plan.turn]
+    yield heading(what, "client", "writes/s", "to NATS", "CPU time to NATS", "attempts to NATS")
+    for (name, only_latest), (client, uses_package) in product(LOADS.items(), CLIENTS.items()):
+        options = ["-keys", count, "-events", NATS_EVENTS, "-workers", WRITERS, plan.turn]
+        options += [f"-latest={only_latest}", f"-package={uses_package}"]
         turns = Turns([ours, theirs], lambda on: record_load(TOPIC, on, *options, "update"), plan.rounds, plan.warm_ups)
-        yield row(name, turns.ours("rate"), *map(turns.ratio, ["rate", "cpu_us", "attempts"]))
+        yield row(name, client, turns.ours("rate"), *map(turns.ratio, ["rate", "cpu_us", "attempts"]))
 
 
 def producers(servers: Servers, plan: Plan) -> Iterator[str]:

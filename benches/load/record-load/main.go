@@ -37,6 +37,7 @@ var (
 	workers     = flag.Int("workers", 64, "concurrent callers, which share one connection to each server")
 	onlyLatest  = flag.Bool("latest", false, "load only the newest event of a key")
 	perKey      = flag.Bool("per-key", true, "with -grpc: whether a condition covers only the key, or the partition")
+	usesPackage = flag.Bool("package", false, "with -grpc: load or update through the Go package, not through stubs")
 	duration    = flag.Duration("for", 2*time.Second, "how long to load or update")
 )
 
@@ -65,6 +66,8 @@ func main() {
 	connect := connectToHighwater
 	if *natsServers != "" {
 		connect = connectToNats
+	} else if *usesPackage {
+		connect = connectWithPackage
 	}
 	clients := connect(ctx)
 	began := time.Now()
