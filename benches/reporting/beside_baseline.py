@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterator
+import json
+import time
+from collections.abc import Iterator, Sequence
 
 from .lengths import Lengths
-from .measurement import Turns, heading, kafka_load, record_load, row, topic_in
-from .servers import Servers
+from .measurement import Turns, client_load, heading, kafka_load, record_load, row, topic_in
+from .servers import Cluster, Servers
 from .shared_nodes import neighbours
 
 # A name, the partitions, and the options. The values have 1 KiB.
@@ -19,6 +21,7 @@ KAFKA_LOADS = [
     ("100 partitions at 5,000 records/s from 50 producers", 100, ["-rate=5000", "-producers=50"]),
 ]
 WRITE_PARTITIONS, RECORDS_PER_WRITE = 12, 500
+READ_RECORDS, TLS_RECORDS = 300_000, 200_000
 FIGURES = ["cpu_us", "rate", "p50_ms"]
 
 
@@ -36,5 +39,32 @@ def beside_baseline(servers: Servers, lengths: Lengths) -> Iterator[str]:
         fill = ["-keys", written, "-batch", RECORDS_PER_WRITE, "-workers=1", "fill"]
         turns = Turns(clusters, lambda cluster: record_load(topic, cluster, *fill), rounds)
         yield row(f"`Write` of {RECORDS_PER_WRITE} records to {WRITE_PARTITIONS} partitions", *turns.with_ratios(*FIGURES[:2]), "", "")
+    for name, is_new in [("a replay", False), ("a new leader's first replay", True)]:
+        turns = replays(servers, clusters, rounds, min(READ_RECORDS, written), is_new)
+        yield row(name, *turns.with_ratios(*FIGURES[:2]), "", "")
+    yield row("full batches with TLS", *with_tls(servers, rounds, min(TLS_RECORDS, written)).with_ratios(*FIGURES[:2]), "", "")
     yield ""
     yield from neighbours(clusters, other, rounds, seconds)
+
+
+def replays(servers: Servers, clusters: Sequence[Cluster], rounds: int, records: int, has_new_leader: bool) -> Turns:
+    """Each turn reads a partition that has just been written. Followers have kept little of it in the page cache."""
+    def load(cluster: Cluster) -> str:
+        with topic_in([cluster], 1) as topic:
+            kafka_load(topic, cluster, "-content=random", "-fill", records)
+            if has_new_leader:
+                leader = json.loads(servers.command_line(cluster, "partition", "describe", f"{topic}-0", "--output=json"))["leader_node_id"]
+                servers.command_line(cluster, "partition", "transfer", f"{topic}-0", "--to", leader % len(cluster.pids) + 1)
+            began, before = time.monotonic(), cluster.cpu_seconds()
+            kafka_load(topic, cluster, "-read", records)
+            rate, cpu_seconds = records / (time.monotonic() - began), cluster.cpu_seconds() - before
+        return json.dumps({"records": records, "rate": rate, "cpu_us": 1e6 * cpu_seconds / records})
+
+    return Turns(clusters, load, rounds)
+
+
+def with_tls(servers: Servers, rounds: int, records: int) -> Turns:
+    clusters = [servers.highwater(3, tls=True, binary=binary) for binary in [None, servers.baseline]]
+    for cluster in clusters:
+        cluster.create_topic("batches", 1)
+    return Turns(clusters, lambda cluster: client_load(servers, "batches", cluster, "--size=1024", "batches", records), rounds)

@@ -86,7 +86,8 @@ def measure(cluster: Cluster, load: Callable[[Cluster], str]) -> dict[str, float
     clocks = {"cpu_us": cluster.cpu_seconds, "client_us": cpu_seconds_of_ended_programs}
     before = {name: clock() for name, clock in clocks.items()}
     figures: dict[str, float] = json.loads(load(cluster))
-    return figures | {name: (clock() - before[name]) * 1e6 / figures["records"] for name, clock in clocks.items()}
+    # A load that has to prepare its turn reports its own times.
+    return {name: (clock() - before[name]) * 1e6 / figures["records"] for name, clock in clocks.items()} | figures
 
 
 def cpu_seconds_of_ended_programs() -> float:

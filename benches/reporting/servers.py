@@ -83,8 +83,7 @@ class Servers:
         self._clusters.append(cluster)
         cluster.start()
         # The topics of earlier rows would otherwise stay on the disk. An earlier version may lack the setting.
-        if not binary:
-            cluster.run("cluster set topic.undelete.ms=0")
+        (cluster.attempt if binary else cluster.run)("cluster set topic.undelete.ms=0")
         return Cluster(cluster.pids(), cluster.ports, cluster.profile, cluster)
 
     def highwater_services(

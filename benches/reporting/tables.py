@@ -125,4 +125,4 @@ WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
 }
 # These take as long as all others together.
 ONLY_BY_NAME = {"large-cluster", "churn"}
-NEED_CLIENT_LOAD = {"nats", "tls", "failover", "idle-partitions"}
+NEED_CLIENT_LOAD = {"baseline", "nats", "tls", "failover", "idle-partitions"}
