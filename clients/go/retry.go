@@ -145,6 +145,7 @@ func (r retrier) try(
 	defer cancel()
 	var isDone bool
 	var err error
+	// The stream belongs to lane 0, because a watcher's lane closes with its watcher.
 	if message, ok := response.(proto.Message); ok && call.field != 0 && r.multiplexes && r.lane == 0 {
 		isDone, err = r.nodes.multiplexer(address, connection).invoke(ctx, call, message)
 	}
