@@ -136,6 +136,8 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Like [`DiskFile::start_writeback`], and then frees the range's pages that are on the device and not mapped. The
     /// range must never be written again.
     fn drop_from_cache(&self, _: Range<u64>) {}
+    /// Starts reading this range into the page cache in the background. Best effort. Never blocks.
+    fn read_ahead(&self, _: Range<u64>) {}
     /// Maps the first `length` bytes for reading. `length` may exceed the file's size, but data past the end
     /// of the file must not be read.
     fn map(&self, length: u64) -> io::Result<Arc<dyn Mapping>>;

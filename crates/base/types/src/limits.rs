@@ -112,6 +112,9 @@ pub const WRITE_BUFFER_BYTES_MAX: usize = 64 << 10;
 pub const NODE_WRITE_BUFFER_BYTES_MAX: usize = 8 << 20;
 /// Time after which they are written anyway, so that an idle partition takes no memory.
 pub const WRITE_BUFFER_MS_MAX: u64 = 1000;
+/// Maximum size of the newest records that a node keeps in the page cache although nobody reads them there. At 25 MB/s,
+/// a consumer may lag ten seconds, and still finds its records in the memory of a new leader.
+pub const UNREAD_CACHE_BYTES_MAX: u64 = 256 << 20;
 /// Maximum number of committed entries that a Raft group applies at once. A caller that waits for one of these
 /// entries has to wait for all of them.
 pub const APPLIED_AT_ONCE_MAX: usize = 64;

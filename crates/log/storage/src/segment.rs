@@ -54,6 +54,7 @@ mod sparse_index;
 mod staging;
 mod sync_segments;
 mod time_lookup;
+mod unread_pages;
 mod verify;
 mod write_buffer;
 

@@ -7,6 +7,7 @@ mod crash;
 mod damage;
 mod interleaving;
 mod kafka;
+mod page_cache;
 mod point_read;
 mod repair;
 mod retention;

@@ -29,7 +29,7 @@ use crate::os;
 use file::RealFile;
 use gradual_delete::GradualDelete;
 use open_files::SpareDescriptors;
-use writeback::{Afterwards, OpenFile, Writeback};
+use writeback::{CacheJob, OpenFile, Writeback};
 
 pub use mapped_files::FilePart;
 pub use open_files::raise_open_files_max;
@@ -56,10 +56,10 @@ struct Root {
 }
 
 impl Root {
-    /// Requests early writeback of a range of the file.
-    fn writeback(&self, file: &Arc<OpenFile>, range: &Range<u64>, afterwards: Afterwards) {
+    /// Passes a job for a range of the file to the writeback thread.
+    fn in_background(&self, file: &Arc<OpenFile>, range: &Range<u64>, job: CacheJob) {
         if let Some(writeback) = self.writeback.get_or_init(|| Writeback::start().ok()) {
-            writeback.request(file, range, afterwards);
+            writeback.request(file, range, job);
         }
     }
 }

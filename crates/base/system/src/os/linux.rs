@@ -69,6 +69,17 @@ pub fn drop_from_cache(file: &File, range: &Range<u64>) {
     }
 }
 
+/// Starts reading a range into the page cache.
+pub fn read_ahead(file: &File, range: &Range<u64>) {
+    // The kernel cuts a request down to the size of the device's requests.
+    const STEP_BYTES: u64 = 256 << 10;
+    for start in range.clone().step_by(STEP_BYTES as usize) {
+        let length = NonZero::new(STEP_BYTES.min(range.end - start));
+        // The reader meets an error again.
+        let _ = rustix::fs::fadvise(file, start, length, rustix::fs::Advice::WillNeed);
+    }
+}
+
 /// Returns whether [`is_only_user`] can ever be true for a file: on ext4, XFS and Btrfs. On an overlay, a lease overlooks a
 /// mapping whose descriptor is closed.
 pub fn can_count_users(file: &File) -> bool {

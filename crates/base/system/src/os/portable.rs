@@ -58,6 +58,9 @@ pub fn allocate(file: &File, length: u64) -> io::Result<()> {
 /// Leaves the pages in the page cache.
 pub fn drop_from_cache(_file: &File, _range: &Range<u64>) {}
 
+/// Leaves that to the kernel.
+pub fn read_ahead(_file: &File, _range: &Range<u64>) {}
+
 /// Leaves the pages to the next sync.
 pub fn start_writeback(_file: &File, _range: &Range<u64>) -> Result<(), Errno> {
     Ok(())

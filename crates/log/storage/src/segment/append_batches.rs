@@ -193,7 +193,11 @@ impl SegmentedLog {
         let parts = batches.iter().map(|append| append.batch.parts());
         let parts: Vec<_> = parts.flat_map(|(head, body)| [IoSlice::new(head), IoSlice::new(body)]).collect();
         active.segment.write(&parts, position)?;
-        active.segment.free_unread_pages(active.extent.size, self.has_readers.load(Relaxed));
+        if let Some(range) = active.segment.take_finished(active.extent.size)
+            && !self.has_readers.load(Relaxed)
+        {
+            self.budget.unread_pages.add(&active.segment, range, &self.has_readers);
+        }
         Ok(())
     }
 

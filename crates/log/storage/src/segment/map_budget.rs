@@ -1,5 +1,5 @@
 //! Limits the number of open segments across all partitions. Each open segment uses a file descriptor, a
-//! memory mapping and an in-memory index. They also share the memory for their write buffers.
+//! memory mapping and an in-memory index. They also share the memory for their write buffers and unread pages.
 //!
 //! The least recently used segments are closed first. A segment with unsynced data stays open, because only
 //! its open descriptor reports a failed writeback. If the process is about to run out of file descriptors,
@@ -12,6 +12,7 @@ use highwater_types::limits::MAPPED_SEGMENTS_MAX;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::error::SegmentError;
+use super::unread_pages::UnreadPages;
 use super::write_buffer::WriteBuffers;
 
 /// Each gibibyte that was read through a mapping keeps 2 MiB of page tables, which the kernel cannot reclaim.
@@ -44,6 +45,7 @@ pub struct MapBudget {
     state: Mutex<Residents>,
     /// The memory that the open segments have for batches that are not written yet.
     pub(crate) write_buffers: Arc<WriteBuffers>,
+    pub(crate) unread_pages: UnreadPages,
 }
 
 struct Residents {
@@ -68,7 +70,8 @@ impl MapBudget {
         let open_max = open_max.max(1);
         let limit = limit.clamp(1, open_max);
         let state = Mutex::new(Residents { members: Vec::new(), sweep_at: limit + 1, openings: 0 });
-        Arc::new(Self { limit, open_max, clock: AtomicU64::new(0), state, write_buffers: Arc::default() })
+        let (write_buffers, unread_pages) = Default::default();
+        Arc::new(Self { limit, open_max, clock: AtomicU64::new(0), state, write_buffers, unread_pages })
     }
 
     /// Creates a node's default budget of [`MAPPED_SEGMENTS_MAX`] open segments.

@@ -1,6 +1,7 @@
 //! A snapshot of one segment, which readers use without holding a lock.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -21,6 +22,10 @@ use crate::disk::{DiskFile, Mapping};
 /// A worker itself reads only this far from the end of a segment, because it then has to compute the checksums. That
 /// takes less than a millisecond. Consumers and followers that keep up stay within it.
 const RECENT_BYTES_MAX: u64 = 2 << 20;
+/// A read of this size is probably one of many in a row. Smaller ones are covered by the kernel's read-ahead.
+const REPLAY_BYTES_MIN: u64 = 128 << 10;
+/// On a slow disk, more would hold up other reads and the journal's syncs.
+const READ_AHEAD_BYTES_MAX: u64 = 4 << 20;
 
 /// A snapshot of one segment. It covers only written data, which never changes.
 pub(crate) struct SegmentView {
@@ -138,9 +143,24 @@ impl SegmentView {
             out.count(header);
         }
         if let Some(mapping) = scan.mapping.filter(|_| start < end) {
+            self.read_ahead(&*mapping, start..end, scan.buffered.written_of(self.extent.size));
             out.slices.insert(0, mapping.slice(start..end));
         }
         Ok(out)
+    }
+
+    /// Lets the disk read the next two ranges of this size while the client handles `read`. The kernel's own window is
+    /// usually smaller than one fetch.
+    fn read_ahead(&self, mapping: &dyn Mapping, read: Range<u64>, file_bytes: u64) {
+        let bytes = read.end - read.start;
+        let next = read.end..file_bytes.min(read.end + READ_AHEAD_BYTES_MAX.min(2 * bytes));
+        if bytes >= REPLAY_BYTES_MIN
+            && !next.is_empty()
+            && !mapping.is_in_memory(next.end - 1..next.end)
+            && let Some(file) = self.segment.file_if_open()
+        {
+            file.read_ahead(next);
+        }
     }
 
     /// Calls `take` with each batch, starting with batch number `ordinal`, until `take` returns `false`.

@@ -83,7 +83,7 @@ pub struct SegmentedLog {
     pub(crate) published: RwLock<Published>,
     pub(crate) staging: Mutex<Staging>,
     /// See [`SegmentedLog::expect_readers`].
-    pub(super) has_readers: AtomicBool,
+    pub(super) has_readers: Arc<AtomicBool>,
 }
 
 /// State used only by the writer.
@@ -237,7 +237,7 @@ impl SegmentedLog {
             room: Mutex::default(),
             published,
             staging: Mutex::default(),
-            has_readers: AtomicBool::new(false),
+            has_readers: Arc::default(),
         }
     }
 
@@ -251,8 +251,8 @@ impl SegmentedLog {
         self.writer.lock().options = options;
     }
 
-    /// Says whether new batches should stay in the page cache. Otherwise, only the newest mebibytes do. A read by offset
-    /// also sets this.
+    /// Says whether new batches should stay in the page cache. Otherwise, only the node's newest ones do. A read by
+    /// offset also sets this.
     pub fn expect_readers(&self, are_expected: bool) {
         self.has_readers.store(are_expected, Relaxed);
     }

@@ -264,24 +264,3 @@ fn a_log_open_for_reading_only_reads_and_changes_nothing() {
     assert!(matches!(append(&log, &model.batches[20]), Err(SegmentError::ReadOnly { .. })));
     assert_eq!(bed.files(), files);
 }
-
-#[test]
-fn old_pages_leave_the_cache_until_somebody_reads() {
-    const MIB: u64 = 1 << 20;
-    let mut bed = Bed::sim(1);
-    bed.options.segment_bytes = 64 * MIB;
-    let (log, mut model) = (bed.create(Offset(0)), Model::new(Offset(0)));
-    let mut append_16_mib = || {
-        for _ in 0..32 {
-            let ModelBatch { batch, index, term, .. } = model.make(&[0], 512 << 10, Compression::None);
-            log.append(&batch, index, term, TimestampMs(0)).expect("an append");
-        }
-        bed.sim.as_ref().expect("a simulated disk").uncached_bytes()
-    };
-    let uncached = append_16_mib();
-    assert!((10 * MIB..=14 * MIB).contains(&uncached), "{uncached}");
-    log.read(Offset(0), log.next_offset(), 1).expect("a read");
-    assert_eq!(append_16_mib(), uncached);
-    log.expect_readers(false);
-    assert!(append_16_mib() >= uncached + 14 * MIB);
-}

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::Root;
 use super::mapping::RealMapping;
-use super::writeback::{Afterwards, OpenFile};
+use super::writeback::{CacheJob, OpenFile};
 use crate::disk::blocking::assert_may_block;
 use crate::disk::error::failed;
 use crate::disk::{DiskFile, Mapping};
@@ -94,11 +94,15 @@ impl DiskFile for RealFile {
     }
 
     fn start_writeback(&self, range: Range<u64>) {
-        self.root.writeback(&self.open, &range, Afterwards::Keep);
+        self.root.in_background(&self.open, &range, CacheJob::Write);
     }
 
     fn drop_from_cache(&self, range: Range<u64>) {
-        self.root.writeback(&self.open, &range, Afterwards::Drop);
+        self.root.in_background(&self.open, &range, CacheJob::WriteAndFree);
+    }
+
+    fn read_ahead(&self, range: Range<u64>) {
+        self.root.in_background(&self.open, &range, CacheJob::Read);
     }
 
     fn map(&self, length: u64) -> io::Result<Arc<dyn Mapping>> {

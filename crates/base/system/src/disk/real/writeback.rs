@@ -2,7 +2,7 @@
 //! is faster.
 //!
 //! The system call (`sync_file_range`) blocks while the device queue is full. Each disk therefore makes these
-//! calls on a separate thread, and callers never block.
+//! calls on a separate thread, and callers never block. That thread also frees pages and reads ahead.
 //!
 //! Errors from this system call must not be lost. If ext4 cannot allocate a block for a page, it drops the
 //! page and reports the error only to the caller that started the write. A later `fdatasync` might succeed
@@ -70,14 +70,15 @@ fn may_have_lost_pages(error: &Errno) -> bool {
     !matches!(*error, Errno::NOSYS | Errno::PERM | Errno::NOMEM)
 }
 
-/// What becomes of the pages of a range in the page cache.
+/// What the page cache is to do with a range.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Afterwards {
-    Keep,
-    Drop,
+pub(super) enum CacheJob {
+    Write,
+    WriteAndFree,
+    Read,
 }
 
-type Request = (Arc<OpenFile>, Range<u64>, Afterwards);
+type Request = (Arc<OpenFile>, Range<u64>, CacheJob);
 
 /// Handle to the writeback thread, which exits when the handle is dropped.
 #[derive(Debug)]
@@ -92,19 +93,20 @@ impl Writeback {
         Ok(Self { requests })
     }
 
-    /// Requests writeback of the whole pages in `range`. Never blocks.
-    pub(super) fn request(&self, file: &Arc<OpenFile>, range: &Range<u64>, afterwards: Afterwards) {
+    /// Requests `job` for the whole pages in `range`. Never blocks.
+    pub(super) fn request(&self, file: &Arc<OpenFile>, range: &Range<u64>, job: CacheJob) {
         let whole = |position: u64| position - position % PAGE_BYTES;
-        // Ignore a full queue, because the next sync writes the pages anyway.
-        let _ = self.requests.try_send((Arc::clone(file), whole(range.start)..whole(range.end), afterwards));
+        // Ignore a full queue, because the next sync writes the pages anyway, and a reader reads them itself.
+        let _ = self.requests.try_send((Arc::clone(file), whole(range.start)..whole(range.end), job));
     }
 }
 
 fn run(waiting: &Receiver<Request>) {
-    for (file, range, afterwards) in waiting {
-        match afterwards {
-            Afterwards::Keep => file.writeback(|file| os::start_writeback(file, &range)),
-            Afterwards::Drop => file.drop_from_cache(&range),
+    for (file, range, job) in waiting {
+        match job {
+            CacheJob::Write => file.writeback(|file| os::start_writeback(file, &range)),
+            CacheJob::WriteAndFree => file.drop_from_cache(&range),
+            CacheJob::Read => os::read_ahead(&file.file, &range),
         }
     }
 }

@@ -79,6 +79,11 @@ impl SimDisk {
     pub fn uncached_bytes(&self) -> u64 {
         self.state.lock().uncached_bytes
     }
+
+    /// Returns the range that the page cache was last asked to read ahead.
+    pub fn last_read_ahead(&self) -> Option<Range<u64>> {
+        self.state.lock().last_read_ahead.clone()
+    }
 }
 
 /// Fault injection. A fault for a path affects every file that was created or opened at that path, even after

@@ -104,6 +104,12 @@ impl DiskFile for SimFile {
         }
     }
 
+    fn read_ahead(&self, range: Range<u64>) {
+        if let Ok(mut state) = self.0.read("read ahead in") {
+            state.last_read_ahead = Some(range);
+        }
+    }
+
     fn allocate(&self, length: u64) -> io::Result<()> {
         let operation = "allocate space for";
         let mut state = self.0.change(operation)?;

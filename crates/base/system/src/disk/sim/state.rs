@@ -51,6 +51,7 @@ pub(super) struct State {
     /// Number of mutating operations so far.
     pub(super) operations: u64,
     pub(super) uncached_bytes: u64,
+    pub(super) last_read_ahead: Option<Range<u64>>,
     /// Value of `operations` at which the power goes off.
     pub(super) cut_at: Option<u64>,
     /// Whether some files may have lost their last name. Only then does `forget_unreachable` have to look for
@@ -75,6 +76,7 @@ impl State {
             mount: 0,
             operations: 0,
             uncached_bytes: 0,
+            last_read_ahead: None,
             cut_at: None,
             has_orphans: false,
         }

@@ -1,8 +1,9 @@
-//! Writes a segment's log file, and decides how long its pages stay in the page cache.
+//! Writes a segment's log file, and tells the page cache what to write and to free.
 //!
 //! A write starts with the batches in the [write buffer](crate::segment::write_buffer), so the file has no gap.
 
 use std::io::IoSlice;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -15,19 +16,18 @@ use crate::segment::error::SegmentError;
 /// Number of appended bytes after which early writeback starts. Without early writeback, a checkpoint would
 /// write all appended data at once and delay the journal's syncs by hundreds of milliseconds.
 const SEND_BYTES: u64 = 1 << 20;
-/// The largest unit in which the kernel caches a file. It frees only whole ones. At least one stays, for the first reads
-/// of a new leader.
+/// The largest unit in which the kernel caches a file. It frees only whole ones.
 const FOLIO_BYTES: u64 = 2 << 20;
 
-/// How far the page cache has been told to write and to free a log file.
+/// How far the page cache has been told to write a log file, and how far [`Segment::take_finished`] has come.
 pub(super) struct Writeback {
     sent_bytes: u64,
-    passed_bytes: u64,
+    finished_bytes: u64,
 }
 
 impl Writeback {
     pub(super) fn after(size: u64) -> Self {
-        Self { sent_bytes: size, passed_bytes: size }
+        Self { sent_bytes: size, finished_bytes: size }
     }
 }
 
@@ -93,17 +93,17 @@ impl Segment {
         Ok(())
     }
 
-    /// Call this after a write. Unless the log `has_readers`, frees the older pages of its `published` bytes. The kernel
-    /// then reuses them for the next writes, which is cheaper than finding others, and evicts nothing that is being read.
-    pub(crate) fn free_unread_pages(&self, published: u64, has_readers: bool) {
+    /// Returns the whole folios within the first `published` bytes that are on their way to the disk, each only once.
+    pub(crate) fn take_finished(&self, published: u64) -> Option<Range<u64>> {
         let mut writeback = self.writing.lock();
-        let end = (published.min(writeback.sent_bytes) / FOLIO_BYTES).saturating_sub(1) * FOLIO_BYTES;
-        if end <= writeback.passed_bytes {
-            return;
-        }
-        let start = std::mem::replace(&mut writeback.passed_bytes, end);
-        if !has_readers && let Some(file) = &self.resident.lock().file {
-            file.drop_from_cache(start..end);
+        let end = published.min(writeback.sent_bytes) / FOLIO_BYTES * FOLIO_BYTES;
+        (end > writeback.finished_bytes).then(|| std::mem::replace(&mut writeback.finished_bytes, end)..end)
+    }
+
+    /// Frees the pages of a published range, unless the segment has been closed.
+    pub(crate) fn drop_from_cache(&self, range: Range<u64>) {
+        if let Some(file) = &self.resident.lock().file {
+            file.drop_from_cache(range);
         }
     }
 }
