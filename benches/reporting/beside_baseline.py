@@ -21,7 +21,13 @@ KAFKA_LOADS = [
     ("100 partitions at 5,000 records/s from 50 producers", 100, ["-rate=5000", "-producers=50"]),
 ]
 WRITE_PARTITIONS, RECORDS_PER_WRITE = 12, 500
-READ_RECORDS, TLS_RECORDS = 300_000, 200_000
+TLS_RECORDS = 200_000
+# A name, the records, and whether the leader is new. The last one is four times what followers keep in the page cache.
+REPLAYS = [
+    ("a replay of 200 MB", 200_000, False),
+    ("a new leader's first 200 MB", 200_000, True),
+    ("a new leader's first 1 GB", 1_000_000, True),
+]
 FIGURES = ["cpu_us", "rate", "p50_ms"]
 
 
@@ -39,8 +45,8 @@ def beside_baseline(servers: Servers, lengths: Lengths) -> Iterator[str]:
         fill = ["-keys", written, "-batch", RECORDS_PER_WRITE, "-workers=1", "fill"]
         turns = Turns(clusters, lambda cluster: record_load(topic, cluster, *fill), rounds)
         yield row(f"`Write` of {RECORDS_PER_WRITE} records to {WRITE_PARTITIONS} partitions", *turns.with_ratios(*FIGURES[:2]), "", "")
-    for name, is_new in [("a replay", False), ("a new leader's first replay", True)]:
-        turns = replays(servers, clusters, rounds, min(READ_RECORDS, written), is_new)
+    for name, records, is_new in REPLAYS:
+        turns = replays(servers, clusters, rounds, written if lengths.is_short else records, is_new)
         yield row(name, *turns.with_ratios(*FIGURES[:2]), "", "")
     yield row("full batches with TLS", *with_tls(servers, rounds, min(TLS_RECORDS, written)).with_ratios(*FIGURES[:2]), "", "")
     yield ""
@@ -48,7 +54,7 @@ def beside_baseline(servers: Servers, lengths: Lengths) -> Iterator[str]:
 
 
 def replays(servers: Servers, clusters: Sequence[Cluster], rounds: int, records: int, has_new_leader: bool) -> Turns:
-    """Each turn reads a partition that has just been written. Followers have kept little of it in the page cache."""
+    """Each turn reads a partition that has just been written."""
     def load(cluster: Cluster) -> str:
         with topic_in([cluster], 1) as topic:
             kafka_load(topic, cluster, "-content=random", "-fill", records)
