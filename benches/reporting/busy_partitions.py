@@ -14,47 +14,40 @@ WORKLOADS = [(100, 100), (100, 1024), (1, 1024)]
 MANY_PARTITIONS = [(1000, 100), (1000, 1024)]
 # A burst of 5 s fits into the page cache, so Kafka does not touch the disk during it.
 SUSTAINED = ["-for=13s", "-lead-in=3s"]
-# The settings of Highwater's topic and of Kafka's. The last one is Kafka's default: it never syncs.
-EQUAL_DURABILITY = [("durability=fsync", "flush.messages=1"), ("durability=memory", f"flush.messages={2**63 - 1}")]
+# Who syncs, with the settings of Highwater's topic and of Kafka's. By default, only Highwater does.
+DURABILITY = {"Highwater": [], "both": ["durability=fsync", "flush.messages=1"], "neither": ["durability=memory"]}
+# Who syncs, the producers, the partitions, and the size of a value.
+SUSTAINED_WORKLOADS = [
+    *(("Highwater", 1, *workload) for workload in sorted([*WORKLOADS, MANY_PARTITIONS[0]])),
+    ("Highwater", 50, 100, 1024),
+    *((syncing, 1, partitions, 1024) for syncing in ["both", "neither"] for partitions in [1, 100]),
+]
 FANOUT_QUEUES = 200
-MANY_PRODUCERS = 50
 BACKLOG_RECORDS, TURN_SECONDS = 1_000_000, 8
-RATES = [1_000, 5_000, 10_000, 20_000, 40_000, 60_000]
+RATES = [1_000, 10_000, 20_000, 40_000, 60_000]
 
 
 def busy_partitions(servers: Servers, rounds: int) -> Iterator[str]:
     clusters = warm_clusters(servers)
-    steady = measured(clusters, rounds, 100, "-rate=1000")
-    yield heading("producers", "partitions", "values", "records/s", "to Kafka", "CPU time to Kafka", "CPU µs: nodes, load generator")
-    workloads = [(1, *workload) for workload in sorted([*WORKLOADS, MANY_PARTITIONS[0]])]
-    for producers, partitions, size in [*workloads, (MANY_PRODUCERS, 100, 1024)]:
-        turns = measured(clusters, rounds, partitions, "-size", size, "-producers", producers, *SUSTAINED)
-        yield row(producers, *rates(partitions, size, turns), f"{turns.ours('cpu_us')}, {turns.ours('client_us')}")
-    yield from latency("at 1,000 records/s over 100 partitions", ["to Kafka"], steady)
+    names = ["who syncs", "producers", "partitions", "values", "records/s", "to Kafka", "CPU time to Kafka"]
+    yield heading(*names, "CPU µs: nodes, load generator")
+    for syncing, producers, partitions, size in SUSTAINED_WORKLOADS:
+        options = ["-size", size, "-producers", producers, *SUSTAINED]
+        turns = measured(clusters, rounds, partitions, *options, settings=DURABILITY[syncing])
+        yield row(syncing, producers, *rates(partitions, size, turns), f"{turns.ours('cpu_us')}, {turns.ours('client_us')}")
 
 
-def equal_durability(servers: Servers, rounds: int) -> Iterator[str]:
-    clusters = warm_clusters(servers)
-    yield heading("Highwater", "Kafka", "partitions", "values", "records/s", "to Kafka", "CPU time to Kafka")
-    for settings in EQUAL_DURABILITY:
-        for partitions, size in sorted(WORKLOADS):
-            turns = measured(clusters, rounds, partitions, "-size", size, *SUSTAINED, settings=settings)
-            yield row(*(f"`{setting}`" for setting in settings), *rates(partitions, size, turns))
-
-
-def shared_nodes(servers: Servers, rounds: int) -> Iterator[str]:
-    clusters = warm_clusters(servers)
-    yield from neighbours(clusters, "Kafka", rounds, TURN_SECONDS)
-    yield ""
-    yield from draining_backlog(clusters, "Kafka", rounds, BACKLOG_RECORDS, TURN_SECONDS)
-
-
-def latency_against_load(servers: Servers, rounds: int) -> Iterator[str]:
+def latencies(servers: Servers, rounds: int) -> Iterator[str]:
+    """The first table is that of the chart."""
     clusters = warm_clusters(servers)
     yield heading("records/s", *(f"{system}: {name}, ms" for system in SYSTEMS for name, _, _ in PERCENTILES))
     for rate in RATES:
         turns = measured(clusters, rounds, PARTITIONS, "-rate", rate, f"-for={TURN_SECONDS}s")
         yield row(f"{rate:,}", *(turns.median(place, figure) for place in range(len(SYSTEMS)) for _, figure, _ in PERCENTILES))
+    yield ""
+    yield from neighbours(clusters, "Kafka", rounds, TURN_SECONDS)
+    yield ""
+    yield from draining_backlog(clusters, "Kafka", rounds, BACKLOG_RECORDS, TURN_SECONDS)
 
 
 def warm_clusters(servers: Servers) -> list[Cluster]:
@@ -74,7 +67,7 @@ def bursts(servers: Servers, rounds: int) -> Iterator[str]:
 
 
 def measured(clusters: list[Cluster], rounds: int, partitions: int, *options: object, settings: Sequence[str] = ()) -> Turns:
-    """`settings` has a setting for the topic of each cluster, or none at all."""
+    """`settings` has a setting for the topic of each of the first clusters."""
     with topic_in(clusters, partitions) as topic:
         for cluster, setting in zip(clusters, settings):
             kafka_load(topic, cluster, "-set", setting)

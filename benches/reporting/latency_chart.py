@@ -27,9 +27,10 @@ class Axes:
         return round(BOTTOM - (BOTTOM - TOP) * (math.log10(milliseconds) - self.powers[0]) / (len(self.powers) - 1))
 
 
-def chart(table: str) -> str:
-    """Returns the SVG for the table `latency`. It has a background, so that it can be read on a dark page."""
-    rows = [[float(cell.replace(",", "")) for cell in line.strip("|").split("|")] for line in table.splitlines()[2:]]
+def chart(tables: str) -> str:
+    """Returns the SVG for the first table of `latency`. It has a background, so that it can be read on a dark page."""
+    lines = tables.partition("\n\n")[0].splitlines()[2:]
+    rows = [[float(cell.replace(",", "")) for cell in line.strip("|").split("|")] for line in lines]
     rates, *columns = zip(*rows)
     powers = [math.log10(latency) for column in columns for latency in column]
     axes = Axes(max(rates), range(math.floor(min(powers)), math.floor(max(powers)) + 2))

@@ -108,23 +108,27 @@ def limited_disks(servers: Servers, rounds: int) -> Iterator[str]:
     with limited_clusters(servers, ["Highwater", "Kafka", "baseline"][:1 + len(others)], DELAY_MS) as started:
         systems = Systems(started)
         systems.warm_up()
-        yield heading("partitions", "records/s", others[0], "bytes written per byte of values", "use of the disks, %", *others[1:])
+        disk_figures = ["bytes written per byte of values", "use of the disks, %"]
+        yield heading("partitions", "records/s", *others, "99th percentile, ms", *others, *disk_figures)
         for partitions in PARTITIONS:
             turns = Turns(systems.clusters, functools.partial(systems.turn, partitions), rounds, warm_ups=0)
-            to_kafka, *to_baseline = turns.ratios("rate")
+            figures = [turns.ours("rate", DIGITS), *turns.ratios("rate"), turns.ours("p99_ms"), *turns.ratios("p99_ms")]
             use = f"{turns.ours('least_use')} - {turns.ours('most_use')}"
-            yield row(partitions, turns.ours("rate", DIGITS), to_kafka, turns.ours("written_per_byte", DIGITS), use, *to_baseline)
-        yield from compressed(systems, rounds)
+            yield row(partitions, *figures, turns.ours("written_per_byte", DIGITS), use)
 
 
-def compressed(systems: Systems, rounds: int) -> Iterator[str]:
+@skipped_without_disks
+def compressed(servers: Servers, rounds: int) -> Iterator[str]:
     """The producer does not compress its JSON. Highwater's topic does, and Kafka's does only in the last turn."""
-    highwater, kafka = systems.clusters[:2]
-    turns = [(highwater, "zstd"), (kafka, "producer"), (kafka, "zstd")]
-    rates = [
-        [json.loads(systems.turn(PARTITIONS[0], cluster, JSON, codec))["rate"] for cluster, codec in turns] for _ in range(rounds)
-    ]
-    yield ""
+    with limited_clusters(servers, ["Highwater", "Kafka"], DELAY_MS) as started:
+        systems = Systems(started)
+        systems.warm_up()
+        highwater, kafka = systems.clusters
+        turns = [(highwater, "zstd"), (kafka, "producer"), (kafka, "zstd")]
+        rates = [
+            [json.loads(systems.turn(PARTITIONS[0], cluster, JSON, codec))["rate"] for cluster, codec in turns]
+            for _ in range(rounds)
+        ]
     yield heading("values", "records/s with zstd", "to Kafka's defaults", "to Kafka with zstd")
     ratios = (spread([rate[0] / rate[other] for rate in rates]) for other in [1, 2])
     yield row("1 KiB of JSON", rounded(median(rate[0] for rate in rates), DIGITS), *ratios)

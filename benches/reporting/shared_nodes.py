@@ -31,7 +31,7 @@ def small_beside_bulk(clusters: Sequence[Cluster], rounds: int, bulk_partitions:
 
 
 def neighbours(clusters: Sequence[Cluster], other: str, rounds: int, seconds: float) -> Iterator[str]:
-    yield heading("beside", "median, ms", f"to {other}", "99th percentile, ms", f"to {other}", "its records/s", f"to {other}")
+    yield heading("a small topic beside", "median, ms", f"to {other}", "99th percentile, ms", f"to {other}", "bulk records/s", f"to {other}")
     for partitions in BULK_PARTITIONS:
         turns = small_beside_bulk(clusters, rounds, partitions, seconds)
         yield row(f"{partitions} busy partition{'s' * (partitions > 1)}", *turns.with_ratios("p50_ms", "p99_ms", "rate"))

@@ -12,20 +12,20 @@ from itertools import product
 from .beside_baseline import beside_baseline
 from .bucket import bucket
 from .bucket_requests import bucket_requests
-from .busy_partitions import bursts, busy_partitions, equal_durability, fanout, latency_against_load, shared_nodes
+from .busy_partitions import bursts, busy_partitions, fanout, latencies
 from .churn import churn
 from .compaction import compaction
 from .direct_writes import direct_writes
 from .disturbances import disturbances
 from .failover import failover
 from .growth import growth
-from .grpc_stubs import CONFLUENT_KAFKA_VERSION, grpc_stubs, python_package
+from .grpc_stubs import grpc_stubs, python_package
 from .idle_clients import idle_clients
 from .idle_partitions import idle_partitions
 from .keys import keys
 from .large_cluster import large_cluster
 from .lengths import Lengths
-from .limited_disks import limited_disks
+from .limited_disks import compressed, limited_disks
 from .many_queues import many_queues
 from .measurement import SIZES, Turns, client_load, heading, latency, queue_load, rounded, row
 from .memory_limit import memory_limit
@@ -44,7 +44,7 @@ CLIENTS_AND_MESSAGES = [(1, 2000), (16, 16_000)]
 TLS_RECORDS = 192 << 10
 IDLE_QUEUES, SETTLE_SECONDS, IDLE_SECONDS = 5000, 20, 20
 # RabbitMQ is the machine's own, so `queues` asks it for its version.
-OTHER_SYSTEMS = f"Kafka {KAFKA_VERSION}, NATS {NATS_VERSION} and confluent-kafka {CONFLUENT_KAFKA_VERSION}"
+OTHER_SYSTEMS = f"Kafka {KAFKA_VERSION} and NATS {NATS_VERSION}"
 
 
 def nats(servers: Servers, rounds: int) -> Iterator[str]:
@@ -110,11 +110,10 @@ def tls(servers: Servers, lengths: Lengths) -> Iterator[str]:
 
 
 TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
-    "busy-partitions": busy_partitions, "bursts": bursts, "equal-durability": equal_durability, "fanout": fanout,
+    "busy-partitions": busy_partitions, "bursts": bursts, "latency": latencies, "fanout": fanout,
     "nats": nats, "queues": queues, "idle-queues": idle_queues, "compaction": compaction, "bucket": bucket,
     "bucket-requests": bucket_requests, "memory-limit": memory_limit, "limited-disks": limited_disks,
-    "direct-writes": direct_writes, "grpc": grpc_stubs, "python": python_package, "shared-nodes": shared_nodes,
-    "latency": latency_against_load,
+    "direct-writes": direct_writes, "grpc": grpc_stubs, "python": python_package, "limited-disks-zstd": compressed,
 }
 WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "schemas": schemas,
