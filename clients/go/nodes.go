@@ -59,7 +59,9 @@ type nodes struct {
 	current      string
 	// Whether the current node is known to belong to the cluster. A learned address may have passed to another one.
 	isTrusted bool
-	warnedAt  time.Time
+	// When the first answer was due that the current node has not given. Zero if it has answered anything since.
+	silentSince time.Time
+	warnedAt    time.Time
 }
 
 func newNodes(profile *profile, timeout time.Duration, logger *slog.Logger) *nodes {
@@ -147,8 +149,29 @@ func (n *nodes) moveOn(failed string) {
 	defer n.mutex.Unlock()
 	if n.current == failed {
 		n.current = n.addresses[(slices.Index(n.addresses, failed)+1)%len(n.addresses)]
-		n.isTrusted = slices.Contains(n.profile.servers, n.current)
+		n.isTrusted, n.silentSince = slices.Contains(n.profile.servers, n.current), time.Time{}
 	}
+}
+
+func (n *nodes) noteAnswer(address string) {
+	n.mutex.Lock()
+	defer n.mutex.Unlock()
+	if n.current == address {
+		n.silentSince = time.Time{}
+	}
+}
+
+// noteMissedDeadline returns for how long the node has not answered any call, since one was due.
+func (n *nodes) noteMissedDeadline(address string, dueAt time.Time) time.Duration {
+	n.mutex.Lock()
+	defer n.mutex.Unlock()
+	if n.current != address {
+		return 0
+	}
+	if n.silentSince.IsZero() {
+		n.silentSince = dueAt
+	}
+	return time.Since(n.silentSince)
 }
 
 // trust returns whether the node at an address has named the right cluster.

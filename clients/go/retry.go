@@ -76,6 +76,7 @@ func (r retrier) Invoke(ctx context.Context, method string, request, response an
 	last := fromStatus(status.New(codes.DeadlineExceeded, ""))
 	for pause := pauseMin; limited.Err() == nil; pause = min(2*pause, pauseMax) {
 		address, isTrusted, count := r.nodes.choose()
+		dueAt := time.Now().Add(extra)
 		var failure *Error
 		if !isTrusted {
 			failure = r.verify(limited, address)
@@ -84,15 +85,16 @@ func (r retrier) Invoke(ctx context.Context, method string, request, response an
 			failure = r.try(limited, address, attempt+extra, method, frozen, response, options...)
 		}
 		if failure == nil {
+			r.nodes.noteAnswer(address)
 			return nil
 		}
 		if !errors.Is(failure, ErrUnavailable) {
+			r.nodes.noteAnswer(address)
 			return failure
 		}
 		last, problems[address] = failure, fmt.Sprintf("%s: %v", address, failure)
 		isTimeout := failure.status.Code() == codes.DeadlineExceeded
-		// The node is not at fault if the caller gives up, or leaves it less time than the request may wait.
-		if ctx.Err() != context.Canceled && (!isTimeout || time.Since(began) > extra) {
+		if r.isNodeAtFault(ctx, address, dueAt, isTimeout) {
 			r.nodes.moveOn(address)
 			r.nodes.report(ctx, began.Add(extra), "call", name, "node", address, "error", failure)
 		}
@@ -111,10 +113,30 @@ func (r retrier) Invoke(ctx context.Context, method string, request, response an
 	return err
 }
 
+// isNodeAtFault decides whether a failed attempt sends all callers to the next node, which may be one that hangs.
+func (r retrier) isNodeAtFault(ctx context.Context, address string, dueAt time.Time, isTimeout bool) bool {
+	deadline, hasDeadline := ctx.Deadline()
+	switch {
+	case ctx.Err() == context.Canceled:
+		return false
+	case !isTimeout:
+		return true
+	case time.Now().Before(dueAt):
+		// The node had less time than the request may wait.
+		return false
+	case hasDeadline && time.Until(deadline) < pauseMin:
+		// A healthy node misses a short deadline too, but it answers other calls. It may end a call a moment early.
+		return r.nodes.noteMissedDeadline(address, dueAt) >= attemptMin
+	default:
+		return true
+	}
+}
+
 // NewStream opens a stream at the current node. Nothing is repeated, but the next stream avoids a node that is down.
 func (r retrier) NewStream(
 	ctx context.Context, description *grpc.StreamDesc, method string, options ...grpc.CallOption,
 ) (grpc.ClientStream, error) {
+	began := time.Now()
 	address, isTrusted, _ := r.nodes.choose()
 	connection, failure := r.nodes.connection(r.lane, address)
 	if failure == nil && !isTrusted {
@@ -127,7 +149,7 @@ func (r retrier) NewStream(
 		}
 		failure = fromStatus(status.Convert(err))
 	}
-	if ctx.Err() != context.Canceled {
+	if r.isNodeAtFault(ctx, address, began, failure.status.Code() == codes.DeadlineExceeded) {
 		r.nodes.moveOn(address)
 	}
 	return nil, failure

@@ -265,6 +265,39 @@ def test_calls_for_keys_share_a_stream_and_go_by_themselves_without_one(node, tm
     assert output_of(node, build(tmp_path, source)) == ["true true shared alone"]
 
 
+def test_missed_deadlines_leave_a_node_only_if_it_answers_nothing(node, tmp_path):
+    body = """
+        var addresses []string
+        for _, name := range []string{"first", "second"} {
+            listener, server := must(net.Listen("tcp", "127.0.0.1:0")), grpc.NewServer()
+            v1.RegisterAdminServiceServer(server, fake{})
+            v1.RegisterRecordServiceServer(server, named{name: name})
+            go server.Serve(listener)
+            addresses = append(addresses, listener.Addr().String())
+        }
+        log = must(highwater.Connect(ctx, highwater.Options{Servers: addresses[0] + "," + addresses[1]}))
+        answerer := func(key string, timeout time.Duration) string {
+            brief, cancel := context.WithTimeout(ctx, timeout)
+            defer cancel()
+            latest, err := log.Latest(brief, "accounts", key)
+            if err != nil { return "nobody" }
+            return string(latest.Value())
+        }
+        for range 30 { fmt.Println(answerer("hangs at first", 50*time.Millisecond), answerer("ada", time.Minute)) }
+        for answerer("hangs at first", 50*time.Millisecond) != "second" {}
+        return log.Close()
+    """
+    named = """
+        type named struct { v1.UnimplementedRecordServiceServer; name string }
+        func (n named) Read(ctx context.Context, request *v1.ReadRequest) (*v1.ReadResponse, error) {
+            if string(request.GetPartitionOfKey()) == "hangs at " + n.name { <-ctx.Done(); return nil, ctx.Err() }
+            return page(n.name), nil
+        }
+    """
+    source = program(body, imports=["net", "google.golang.org/grpc"]) + FAKE_NODE + named
+    assert set(output_of(node, build(tmp_path, source))) == {"nobody first"}
+
+
 def test_a_call_on_the_stream_fails_like_one_by_itself(run, node, name):
     node.run("topic create", f"{name}.keyed", "--config=keyed=true")
     # The first call goes by itself, and opens the stream.
