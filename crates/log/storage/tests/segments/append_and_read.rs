@@ -5,7 +5,7 @@ use highwater_storage::segment::{Append, SegmentError, SegmentOptions, Segmented
 use highwater_types::{Offset, RaftIndex, Term, TimestampMs};
 
 use crate::segments::support::{
-    Bed, DIR, Model, ModelBatch, Rng, append, assert_same, assert_slices, checkpoint, fill, on_both_disks,
+    Bed, DIR, Model, Rng, append, assert_same, assert_slices, checkpoint, fill, on_both_disks,
 };
 
 #[test]
