@@ -36,6 +36,7 @@ class Member:
         self._commit_seconds = min(_COMMIT_SECONDS, request.lease_ms / 1000 / 4)
         self._commit_at = 0.0
         self._leaving: asyncio.Task[None] | None = None
+        self._advancing = asyncio.Lock()
         self._has_warned = False
         self._page: list[Record] = []
         self._committed = self._finished = self._handed_out = 0
@@ -57,8 +58,9 @@ class Member:
 
     async def advance(self) -> bool:
         """Commits what is finished, and waits until there are records. Returns False after a stop."""
-        if not self.stop.is_set:
-            await self.stop.unless_set(self._advance(), _STOP_GRACE_SECONDS)
+        async with self._advancing:
+            if not self.stop.is_set:
+                await self.stop.unless_set(self._advance(), _STOP_GRACE_SECONDS)
         return not self.stop.is_set
 
     async def leave(self) -> None:
@@ -149,8 +151,10 @@ class Member:
         self._on_error(error)
 
     async def _leave(self) -> None:
-        if not self._request.token:
-            return
+        # Another task may close the client during a poll, which would join the group again if the leave overtook it.
+        async with self._advancing:
+            if not self._request.token:
+                return
         try:
             async with asyncio.timeout(_LEAVE_SECONDS + 1):
                 if self._committed < self._finished == len(self._page):
