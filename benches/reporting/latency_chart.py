@@ -10,7 +10,7 @@ PARTITIONS = 48
 SYSTEMS = {"Highwater": "#0b6bcb", "Kafka": "#c2410c"}
 # The name, the figure and the dashes of each line.
 PERCENTILES = [("median", "p50_ms", "none"), ("p99", "p99_ms", "7 4"), ("p99.9", "p999_ms", "2 4")]
-WIDTH, HEIGHT, LEFT, RIGHT, TOP, BOTTOM = 760, 380, 70, 600, 50, 325
+WIDTH, HEIGHT, LEFT, RIGHT, TOP, BOTTOM = 790, 380, 70, 600, 50, 325
 
 
 @dataclass(frozen=True)
