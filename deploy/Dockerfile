@@ -1,4 +1,4 @@
-# Builds an image that contains only the static binary. Run this in the root of the repository:
+# Builds an image that contains only the static binary. Run this in the root of the repository, with BuildKit:
 #
 #   docker build -f deploy/Dockerfile -t highwater .
 #   docker run --rm -e HIGHWATER_STANDALONE=true -p 127.0.0.1:7402:7402 -p 127.0.0.1:9094:9094 highwater
@@ -22,7 +22,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
 
 # deploy/release builds this stage alone, from a packaged binary.
 FROM scratch
-COPY --from=build --chown=65532:65532 /image /
+COPY --from=build /image /
 USER 65532:65532
 ENV PATH=/usr/local/bin:/usr/bin:/bin
 ENV HIGHWATER_DATA_DIR=/var/lib/highwater

@@ -34,9 +34,6 @@ x-node: &node
   restart: unless-stopped
   # Before a node stops, it takes a last checkpoint.
   stop_grace_period: 2m
-  # A node needs a descriptor for each connection, and three for each open segment.
-  ulimits:
-    nofile: 65536
   environment:
     HIGHWATER_PROFILE: /etc/highwater/secrets/admin.toml
   depends_on:
@@ -51,8 +48,7 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-    # In the image, these folders belong to the nodes' user. A new volume that is mounted there gets the same
-    # owner.
+    # In the image, every user may write to these folders. A new volume that is mounted there gets the same mode.
     volumes: ["secrets:/var/lib/highwater", "authority:/var/lib/highwater-authority"]
     # If an older version of this file has left ca.key in the volume `secrets`, --authority moves it.
     command: [cluster, prepare, node-1, node-2, node-3, --external, "localhost:17400,localhost:17410,localhost:17420", --out, /var/lib/highwater/secrets, --authority, /var/lib/highwater-authority]

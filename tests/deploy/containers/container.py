@@ -1,4 +1,4 @@
-"""A container made of namespaces: its command is process 1, with the image's user, a read-only root and no capabilities."""
+"""A container made of namespaces: its command is process 1, with one user and no capabilities."""
 
 import os
 import shutil
@@ -18,7 +18,8 @@ MOUNT_ROOT = Path(__file__).resolve().parent / "mount-root"
 
 @dataclass(frozen=True)
 class Mount:
-    source: Path
+    # None is a tmpfs.
+    source: Path | None
     target: str
     is_read_only: bool = False
 
@@ -28,7 +29,7 @@ class Container:
 
     def __init__(
         self, name: str, root: Path, image: Image, endpoint: Endpoint, *,
-        command: Sequence[str], environment: Mapping[str, str], mounts: Sequence[Mount],
+        command: Sequence[str], environment: Mapping[str, str], mounts: Sequence[Mount], user: str, is_read_only: bool,
     ) -> None:
         self.name = name
         self.endpoint = endpoint
@@ -38,12 +39,14 @@ class Container:
         # The tools after `env` need whole paths, because PATH is then the image's.
         self._restrict = ["setpriv", "--no-new-privs", "env", "-i", *(f"{name}={value}" for name, value in variables.items())]
         # The change of the user drops all capabilities.
-        self._as_user = [f"--setuid={image.user}", f"--setgid={image.group}"]
+        user, group = user.split(":") if user else (image.user, image.group)
+        self._as_user = [f"--setuid={user}", f"--setgid={group}"]
         run("cp", "--archive", "--link", image.files, root)
-        triples = [word for each in mounts for word in [str(each.source), each.target, "ro" if each.is_read_only else "rw"]]
+        triples = [word for each in mounts for word in [str(each.source or "tmpfs"), each.target, "ro" if each.is_read_only else "rw"]]
         with self.log.open("wb") as log:
             self._unshare = subprocess.Popen([
-                *endpoint.enter, "unshare", "--mount", "--pid", "--ipc", "--uts", "--fork", MOUNT_ROOT, root, *triples, "--",
+                *endpoint.enter, "unshare", "--mount", "--pid", "--ipc", "--uts", "--fork", MOUNT_ROOT,
+                root, "ro" if is_read_only else "rw", *triples, "--",
                 *self._restrict, whole_path("unshare"), f"--root={root}", *self._as_user, *image.entrypoint, *command,
             ], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         wait_for(f"{name} has started", lambda: self._unshare.poll() is not None or self._runs_its_command())

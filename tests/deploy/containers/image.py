@@ -20,8 +20,8 @@ class Image:
 
     def _apply(self, instruction: str) -> None:
         match instruction.split():
-            case ["COPY", "--from=build", owner, "/image", "/"]:
-                run("chown", "--recursive", "--no-dereference", owner.removeprefix("--chown="), self.files)
+            case ["COPY", "--from=build", "/image", "/"]:
+                pass
             case ["USER", ids]:
                 self.user, self.group = ids.split(":")
             case ["ENV", assignment]:

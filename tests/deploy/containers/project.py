@@ -18,7 +18,7 @@ from shell import run
 IMITATED_KEYS = {"command", "depends_on", "environment", "ports", "volumes"}
 # Every container here is as restricted as the first three can make it.
 IGNORED_KEYS = {
-    "cap_drop", "read_only", "security_opt", "build", "image", "pull_policy", "restart", "stop_grace_period", "ulimits",
+    "cap_drop", "read_only", "security_opt", "build", "image", "pull_policy", "restart", "stop_grace_period",
 }
 
 
@@ -45,14 +45,16 @@ class Project:
 
     def start(
         self, name: str, *, command: Sequence[str] = (), environment: Mapping[str, str] = {}, mounts: Sequence[Mount] = (),
+        user: str = "", is_read_only: bool = True,
     ) -> Container:
+        """`user` is what --user takes, such as 1000:0."""
         self._started += 1
         unique = f"{self._started}-{name}"
         uncovered = set(self.image.volumes).difference(mount.target for mount in mounts)
         anonymous = [Mount(self.volume(unique, path), path) for path in uncovered]
         self.containers[name] = Container(
             name, self.folder / unique, self.image, self.network.connect(name),
-            command=command or self.image.command, environment=environment,
+            command=command or self.image.command, environment=environment, user=user, is_read_only=is_read_only,
             mounts=[*mounts, *anonymous, Mount(self.network.hosts, "/etc/hosts", is_read_only=True)],
         )
         return self.containers[name]

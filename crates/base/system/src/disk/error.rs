@@ -6,11 +6,16 @@ use std::path::{Path, PathBuf};
 
 /// Context that both disk implementations add to an [`io::Error`]. The error kind stays the same.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot {operation} {}: {source}", path.display())]
+#[error("cannot {operation} {}: {source}", shown(path))]
 struct Failure {
     operation: &'static str,
     path: PathBuf,
     source: io::Error,
+}
+
+/// Paths are relative to the disk's root, which itself has the empty one.
+fn shown(path: &Path) -> std::path::Display<'_> {
+    if path.as_os_str().is_empty() { Path::new("the directory").display() } else { path.display() }
 }
 
 /// Adds the operation and the path to an error.

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use clap::{Args, Subcommand};
 use highwater_cli::error::CliError;
+use highwater_cli::examples;
 use highwater_cli::output::print_text;
 use highwater_launcher::is_ready;
 use highwater_storage::directory::locked_by;
@@ -21,12 +22,16 @@ use super::{CLUSTER_DATA, start_socket};
 #[derive(Debug, Subcommand)]
 pub(crate) enum FaultCommand {
     /// Kill a node in a running `dev --nodes` immediately, like kill -9
+    #[command(after_help = examples!("highwater dev kill 3"))]
     Kill(FaultArgs),
     /// Pause a node. Its connections stay open, but it does not answer
+    #[command(after_help = examples!("highwater dev pause 3"))]
     Pause(FaultArgs),
     /// Resume a paused node
+    #[command(after_help = examples!("highwater dev resume 3"))]
     Resume(FaultArgs),
     /// Start a node that has exited, and wait until it is ready
+    #[command(after_help = examples!("highwater dev start 3"))]
     Start(FaultArgs),
 }
 

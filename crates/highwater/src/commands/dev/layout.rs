@@ -116,7 +116,7 @@ impl Layout {
                 return Ok(None);
             }
             Err(source) if source.kind() == io::ErrorKind::PermissionDenied => {
-                return Err(DirectoryError::NotWritable { path: data.to_path_buf(), source }.into());
+                return Err(DirectoryError::from_io(data, source).into());
             }
             Err(cause) => return Err(CliError::ClusterFolder { doing: "read", path, cause }),
         };

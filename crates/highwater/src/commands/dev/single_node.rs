@@ -83,7 +83,10 @@ async fn serve(config: NodeConfig, has_demo: bool) -> Result<(), CliError> {
         Ok(())
     };
     let demo = async |node: &Node| demo::run(has_demo, vec![node.grpc_address().to_string()]).await;
-    run_node::run(Node::start(config), Notices::Text, StopOn::Signal, announce, demo).await
+    let mut options = highwater_server::StartOptions::default();
+    options.recent_problems = Some(highwater_cli::logging::recent_problems);
+    run_node::run(Node::start_with_options(config, options), Notices::Text, StopOn::Signal, announce, demo)
+        .await
 }
 
 /// Lists the node's addresses, followed by commands to try next.

@@ -2,6 +2,7 @@
 //! operator can do about it.
 
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use highwater_types::{ClusterId, NodeId};
@@ -250,16 +251,28 @@ pub enum JournalProblem {
 
 impl DirectoryError {
     /// Converts an I/O error for the directory at `path`.
-    pub(super) fn from_io(path: &Path, source: io::Error) -> Self {
+    pub fn from_io(path: &Path, source: io::Error) -> Self {
         let path = path.to_path_buf();
         match source.kind() {
-            io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
-                Self::NotWritable { path, source }
-            }
+            io::ErrorKind::PermissionDenied => Self::NotWritable { source: with_owners(source, &path), path },
+            io::ErrorKind::ReadOnlyFilesystem => Self::NotWritable { path, source },
             io::ErrorKind::NotADirectory => Self::NotADirectory { path },
             _ => Self::Io { path, source },
         }
     }
+}
+
+/// Adds the user of this process, and the owner of the directory or of its nearest parent that exists.
+fn with_owners(error: io::Error, path: &Path) -> io::Error {
+    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let found = absolute.ancestors().find_map(|folder| Some((folder, folder.metadata().ok()?)));
+    let Some((folder, metadata)) = found else { return error };
+    let (user, folder) = (highwater_system::os::effective_user_id(), folder.display());
+    let (owner, group, mode) = (metadata.uid(), metadata.gid(), metadata.mode() & 0o7777);
+    let owners = format!(
+        "this process runs as user {user}, and {folder} belongs to {owner}:{group} with mode {mode:04o}"
+    );
+    io::Error::new(error.kind(), format!("{error}; {owners}"))
 }
 
 fn holder(pid: Option<u32>) -> String {
