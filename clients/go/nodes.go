@@ -21,7 +21,7 @@ import (
 const (
 	// The node's own limit, so that no record is too large to be read.
 	messageBytesMax   = 64 << 20
-	discoveryInterval = 15 * time.Second
+	discoveryInterval = 5 * time.Second
 )
 
 var dialOptions = []grpc.DialOption{

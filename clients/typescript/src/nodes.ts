@@ -17,7 +17,7 @@ const PAUSE_MS_MIN = 20;
 const PAUSE_MS_MAX = 500;
 // Longer than an election, which is not worth a warning.
 const WARNING_MS = 5000;
-const DISCOVERY_MS = 15_000;
+const DISCOVERY_MS = 5_000;
 // A learned address can be unreachable from here, for example behind a proxy.
 const PROBE_MS = 2000;
 

@@ -32,7 +32,7 @@ _BYTES_PER_SECOND_MIN = 1e6
 _PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.02, 0.5
 # Longer than an election, which is not worth a warning.
 _WARNING_SECONDS = 5.0
-_DISCOVERY_SECONDS = 15.0
+_DISCOVERY_SECONDS = 5.0
 # A learned address can be unreachable from here, for example behind a proxy.
 _PROBE_SECONDS = 2.0
 _OPTIONS = [
