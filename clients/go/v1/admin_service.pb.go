@@ -939,9 +939,13 @@ type TopicDescription struct {
 	// Partitions, ordered by index.
 	Partitions []*PartitionDescription `protobuf:"bytes,5,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// All configs with their effective values, including defaults, in byte order of their names.
-	Configs       []*ConfigEntry `protobuf:"bytes,6,rep,name=configs,proto3" json:"configs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Configs []*ConfigEntry `protobuf:"bytes,6,rep,name=configs,proto3" json:"configs,omitempty"`
+	// The queue whose messages the topic stores. Empty if there is none. Deleting the topic deletes that queue.
+	Queue string `protobuf:"bytes,7,opt,name=queue,proto3" json:"queue,omitempty"`
+	// The virtual host of that queue. Empty for "/".
+	QueueVirtualHost string `protobuf:"bytes,8,opt,name=queue_virtual_host,json=queueVirtualHost,proto3" json:"queue_virtual_host,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *TopicDescription) Reset() {
@@ -1014,6 +1018,20 @@ func (x *TopicDescription) GetConfigs() []*ConfigEntry {
 		return x.Configs
 	}
 	return nil
+}
+
+func (x *TopicDescription) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *TopicDescription) GetQueueVirtualHost() string {
+	if x != nil {
+		return x.QueueVirtualHost
+	}
+	return ""
 }
 
 // A partition.
@@ -3255,7 +3273,9 @@ type PartitionProblem struct {
 	// Whether the partition will never elect a leader again, because too many of its replicas were on lost disks.
 	IsLost bool `protobuf:"varint,7,opt,name=is_lost,json=isLost,proto3" json:"is_lost,omitempty"`
 	// Whether the replicas that are left are no majority, but RecoverPartition can continue from one of them.
-	HasSurvivor   bool `protobuf:"varint,8,opt,name=has_survivor,json=hasSurvivor,proto3" json:"has_survivor,omitempty"`
+	HasSurvivor bool `protobuf:"varint,8,opt,name=has_survivor,json=hasSurvivor,proto3" json:"has_survivor,omitempty"`
+	// Whether the partition has a single replica, so that no other can repair it.
+	HasOneReplica bool `protobuf:"varint,9,opt,name=has_one_replica,json=hasOneReplica,proto3" json:"has_one_replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3342,6 +3362,13 @@ func (x *PartitionProblem) GetIsLost() bool {
 func (x *PartitionProblem) GetHasSurvivor() bool {
 	if x != nil {
 		return x.HasSurvivor
+	}
+	return false
+}
+
+func (x *PartitionProblem) GetHasOneReplica() bool {
+	if x != nil {
+		return x.HasOneReplica
 	}
 	return false
 }
@@ -3598,9 +3625,12 @@ type NodeReport struct {
 	// How far the node is in preparing its stop.
 	StopPhase StopPhase `protobuf:"varint,15,opt,name=stop_phase,json=stopPhase,proto3,enum=highwater.v1.StopPhase" json:"stop_phase,omitempty"`
 	// Some of the users as whom certificates with different subjects have logged in on the node.
-	SharedUsers   []*SharedUser `protobuf:"bytes,16,rep,name=shared_users,json=sharedUsers,proto3" json:"shared_users,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SharedUsers []*SharedUser `protobuf:"bytes,16,rep,name=shared_users,json=sharedUsers,proto3" json:"shared_users,omitempty"`
+	// Newest feature level of the node's program. If it is above the node's "feature_level_supported", the setting
+	// "cluster.feature_level_max" holds the level back. 0 before version 0.6.0.
+	FeatureLevelNewest uint32 `protobuf:"varint,17,opt,name=feature_level_newest,json=featureLevelNewest,proto3" json:"feature_level_newest,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *NodeReport) Reset() {
@@ -3743,6 +3773,13 @@ func (x *NodeReport) GetSharedUsers() []*SharedUser {
 		return x.SharedUsers
 	}
 	return nil
+}
+
+func (x *NodeReport) GetFeatureLevelNewest() uint32 {
+	if x != nil {
+		return x.FeatureLevelNewest
+	}
+	return 0
 }
 
 // A user that several subjects are mapped to, because they have the same common name.
@@ -6866,7 +6903,7 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x126\n" +
 	"\x05topic\x18\x02 \x01(\v2\x1e.highwater.v1.TopicDescriptionH\x00R\x05topic\x121\n" +
 	"\x05error\x18\x03 \x01(\v2\x19.highwater.v1.ErrorDetailH\x00R\x05errorB\b\n" +
-	"\x06result\"\x85\x02\n" +
+	"\x06result\"\xc9\x02\n" +
 	"\x10TopicDescription\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\tR\atopicId\x12-\n" +
@@ -6875,7 +6912,9 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x05 \x03(\v2\".highwater.v1.PartitionDescriptionR\n" +
 	"partitions\x123\n" +
-	"\aconfigs\x18\x06 \x03(\v2\x19.highwater.v1.ConfigEntryR\aconfigs\"\x92\x03\n" +
+	"\aconfigs\x18\x06 \x03(\v2\x19.highwater.v1.ConfigEntryR\aconfigs\x12\x14\n" +
+	"\x05queue\x18\a \x01(\tR\x05queue\x12,\n" +
+	"\x12queue_virtual_host\x18\b \x01(\tR\x10queueVirtualHost\"\x92\x03\n" +
 	"\x14PartitionDescription\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12)\n" +
 	"\x0eleader_node_id\x18\x02 \x01(\x04H\x00R\fleaderNodeId\x88\x01\x01\x12!\n" +
@@ -7065,7 +7104,7 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12>\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2\x1e.highwater.v1.PartitionProblemR\n" +
-	"partitions\"\x8e\x02\n" +
+	"partitions\"\xb6\x02\n" +
 	"\x10PartitionProblem\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\tR\atopicId\x12\x1c\n" +
@@ -7074,7 +7113,8 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\bnode_ids\x18\x05 \x03(\x04R\anodeIds\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x17\n" +
 	"\ais_lost\x18\a \x01(\bR\x06isLost\x12!\n" +
-	"\fhas_survivor\x18\b \x01(\bR\vhasSurvivorB\x11\n" +
+	"\fhas_survivor\x18\b \x01(\bR\vhasSurvivor\x12&\n" +
+	"\x0fhas_one_replica\x18\t \x01(\bR\rhasOneReplicaB\x11\n" +
 	"\x0f_leader_node_id\"\xc9\x06\n" +
 	"\n" +
 	"NodeStatus\x12\x17\n" +
@@ -7102,7 +7142,7 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\x10external_address\x18\x13 \x01(\tR\x0fexternalAddress\x124\n" +
 	"\x16kafka_external_address\x18\x14 \x01(\tR\x14kafkaExternalAddressB\x10\n" +
 	"\x0e_mode_since_msB\x0f\n" +
-	"\r_last_seen_ms\"\xc4\x05\n" +
+	"\r_last_seen_ms\"\xf6\x05\n" +
 	"\n" +
 	"NodeReport\x12%\n" +
 	"\x0eserver_version\x18\x01 \x01(\tR\rserverVersion\x12\x1b\n" +
@@ -7123,7 +7163,8 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\x0fset_aside_bytes\x18\x0e \x01(\x04R\rsetAsideBytes\x126\n" +
 	"\n" +
 	"stop_phase\x18\x0f \x01(\x0e2\x17.highwater.v1.StopPhaseR\tstopPhase\x12;\n" +
-	"\fshared_users\x18\x10 \x03(\v2\x18.highwater.v1.SharedUserR\vsharedUsersB\x1b\n" +
+	"\fshared_users\x18\x10 \x03(\v2\x18.highwater.v1.SharedUserR\vsharedUsers\x120\n" +
+	"\x14feature_level_newest\x18\x11 \x01(\rR\x12featureLevelNewestB\x1b\n" +
 	"\x19_certificate_valid_for_ms\"<\n" +
 	"\n" +
 	"SharedUser\x12\x12\n" +

@@ -285,7 +285,7 @@ type MetricSeries struct {
 	Metric Metric `protobuf:"varint,1,opt,name=metric,proto3,enum=highwater.v1.Metric" json:"metric,omitempty"`
 	// The topic, group or queue. Empty for the cluster.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// One for each step up to the last. They begin later if the nodes have not run for the whole period.
+	// One for each step up to the last. They begin later if any node has not run for the whole period.
 	Values        []float32 `protobuf:"fixed32,3,rep,packed,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -735,6 +735,116 @@ func (x *OpenConnection) GetVirtualHost() string {
 	return ""
 }
 
+// Selects a node.
+type GetNodeDiagnosticsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id of the node.
+	NodeId        uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetNodeDiagnosticsRequest) Reset() {
+	*x = GetNodeDiagnosticsRequest{}
+	mi := &file_highwater_v1_monitor_service_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetNodeDiagnosticsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetNodeDiagnosticsRequest) ProtoMessage() {}
+
+func (x *GetNodeDiagnosticsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_highwater_v1_monitor_service_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetNodeDiagnosticsRequest.ProtoReflect.Descriptor instead.
+func (*GetNodeDiagnosticsRequest) Descriptor() ([]byte, []int) {
+	return file_highwater_v1_monitor_service_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *GetNodeDiagnosticsRequest) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+// What a node says about itself.
+type GetNodeDiagnosticsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The settings with which the node was started, as `highwater serve --check` shows them.
+	Settings map[string]string `protobuf:"bytes,1,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The node's metrics, in the text format of Prometheus.
+	Metrics string `protobuf:"bytes,2,opt,name=metrics,proto3" json:"metrics,omitempty"`
+	// The newest warnings and errors of the node's log, oldest first.
+	Problems      []string `protobuf:"bytes,3,rep,name=problems,proto3" json:"problems,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetNodeDiagnosticsResponse) Reset() {
+	*x = GetNodeDiagnosticsResponse{}
+	mi := &file_highwater_v1_monitor_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetNodeDiagnosticsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetNodeDiagnosticsResponse) ProtoMessage() {}
+
+func (x *GetNodeDiagnosticsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_highwater_v1_monitor_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetNodeDiagnosticsResponse.ProtoReflect.Descriptor instead.
+func (*GetNodeDiagnosticsResponse) Descriptor() ([]byte, []int) {
+	return file_highwater_v1_monitor_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *GetNodeDiagnosticsResponse) GetSettings() map[string]string {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *GetNodeDiagnosticsResponse) GetMetrics() string {
+	if x != nil {
+		return x.Metrics
+	}
+	return ""
+}
+
+func (x *GetNodeDiagnosticsResponse) GetProblems() []string {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
 var File_highwater_v1_monitor_service_proto protoreflect.FileDescriptor
 
 const file_highwater_v1_monitor_service_proto_rawDesc = "" +
@@ -778,7 +888,16 @@ const file_highwater_v1_monitor_service_proto_rawDesc = "" +
 	"\x06client\x18\x05 \x01(\tR\x06client\x12!\n" +
 	"\fis_encrypted\x18\x06 \x01(\bR\visEncrypted\x12\x15\n" +
 	"\x06age_ms\x18\a \x01(\x04R\x05ageMs\x12!\n" +
-	"\fvirtual_host\x18\b \x01(\tR\vvirtualHost*\xe3\x03\n" +
+	"\fvirtual_host\x18\b \x01(\tR\vvirtualHost\"4\n" +
+	"\x19GetNodeDiagnosticsRequest\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\"\xe3\x01\n" +
+	"\x1aGetNodeDiagnosticsResponse\x12R\n" +
+	"\bsettings\x18\x01 \x03(\v26.highwater.v1.GetNodeDiagnosticsResponse.SettingsEntryR\bsettings\x12\x18\n" +
+	"\ametrics\x18\x02 \x01(\tR\ametrics\x12\x1a\n" +
+	"\bproblems\x18\x03 \x03(\tR\bproblems\x1a;\n" +
+	"\rSettingsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01*\xe3\x03\n" +
 	"\x06Metric\x12\x16\n" +
 	"\x12METRIC_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17METRIC_PRODUCED_RECORDS\x10\x01\x12\x1b\n" +
@@ -798,11 +917,12 @@ const file_highwater_v1_monitor_service_proto_rawDesc = "" +
 	"\x19METRIC_PUBLISHED_MESSAGES\x10\r\x12\x1d\n" +
 	"\x19METRIC_DELIVERED_MESSAGES\x10\x0e\x12 \n" +
 	"\x1cMETRIC_ACKNOWLEDGED_MESSAGES\x10\x0f\x12\x1f\n" +
-	"\x1bMETRIC_REDELIVERED_MESSAGES\x10\x102\x9e\x02\n" +
+	"\x1bMETRIC_REDELIVERED_MESSAGES\x10\x102\x87\x03\n" +
 	"\x0eMonitorService\x12a\n" +
 	"\x10GetMetricHistory\x12%.highwater.v1.GetMetricHistoryRequest\x1a&.highwater.v1.GetMetricHistoryResponse\x12I\n" +
 	"\bListLags\x12\x1d.highwater.v1.ListLagsRequest\x1a\x1e.highwater.v1.ListLagsResponse\x12^\n" +
-	"\x0fListConnections\x12$.highwater.v1.ListConnectionsRequest\x1a%.highwater.v1.ListConnectionsResponseB+\n" +
+	"\x0fListConnections\x12$.highwater.v1.ListConnectionsRequest\x1a%.highwater.v1.ListConnectionsResponse\x12g\n" +
+	"\x12GetNodeDiagnostics\x12'.highwater.v1.GetNodeDiagnosticsRequest\x1a(.highwater.v1.GetNodeDiagnosticsResponseB+\n" +
 	"\fhighwater.v1Z\fhighwater/v1\xaa\x02\fHighwater.V1b\x06proto3"
 
 var (
@@ -818,40 +938,46 @@ func file_highwater_v1_monitor_service_proto_rawDescGZIP() []byte {
 }
 
 var file_highwater_v1_monitor_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_highwater_v1_monitor_service_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_highwater_v1_monitor_service_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_highwater_v1_monitor_service_proto_goTypes = []any{
-	(Metric)(0),                      // 0: highwater.v1.Metric
-	(*GetMetricHistoryRequest)(nil),  // 1: highwater.v1.GetMetricHistoryRequest
-	(*GetMetricHistoryResponse)(nil), // 2: highwater.v1.GetMetricHistoryResponse
-	(*MetricSeries)(nil),             // 3: highwater.v1.MetricSeries
-	(*ListLagsRequest)(nil),          // 4: highwater.v1.ListLagsRequest
-	(*ListLagsResponse)(nil),         // 5: highwater.v1.ListLagsResponse
-	(*TopicLag)(nil),                 // 6: highwater.v1.TopicLag
-	(*ListConnectionsRequest)(nil),   // 7: highwater.v1.ListConnectionsRequest
-	(*ListConnectionsResponse)(nil),  // 8: highwater.v1.ListConnectionsResponse
-	(*OpenConnection)(nil),           // 9: highwater.v1.OpenConnection
-	(*ErrorDetail)(nil),              // 10: highwater.v1.ErrorDetail
+	(Metric)(0),                        // 0: highwater.v1.Metric
+	(*GetMetricHistoryRequest)(nil),    // 1: highwater.v1.GetMetricHistoryRequest
+	(*GetMetricHistoryResponse)(nil),   // 2: highwater.v1.GetMetricHistoryResponse
+	(*MetricSeries)(nil),               // 3: highwater.v1.MetricSeries
+	(*ListLagsRequest)(nil),            // 4: highwater.v1.ListLagsRequest
+	(*ListLagsResponse)(nil),           // 5: highwater.v1.ListLagsResponse
+	(*TopicLag)(nil),                   // 6: highwater.v1.TopicLag
+	(*ListConnectionsRequest)(nil),     // 7: highwater.v1.ListConnectionsRequest
+	(*ListConnectionsResponse)(nil),    // 8: highwater.v1.ListConnectionsResponse
+	(*OpenConnection)(nil),             // 9: highwater.v1.OpenConnection
+	(*GetNodeDiagnosticsRequest)(nil),  // 10: highwater.v1.GetNodeDiagnosticsRequest
+	(*GetNodeDiagnosticsResponse)(nil), // 11: highwater.v1.GetNodeDiagnosticsResponse
+	nil,                                // 12: highwater.v1.GetNodeDiagnosticsResponse.SettingsEntry
+	(*ErrorDetail)(nil),                // 13: highwater.v1.ErrorDetail
 }
 var file_highwater_v1_monitor_service_proto_depIdxs = []int32{
 	0,  // 0: highwater.v1.GetMetricHistoryRequest.metrics:type_name -> highwater.v1.Metric
 	3,  // 1: highwater.v1.GetMetricHistoryResponse.series:type_name -> highwater.v1.MetricSeries
-	10, // 2: highwater.v1.GetMetricHistoryResponse.errors:type_name -> highwater.v1.ErrorDetail
+	13, // 2: highwater.v1.GetMetricHistoryResponse.errors:type_name -> highwater.v1.ErrorDetail
 	0,  // 3: highwater.v1.MetricSeries.metric:type_name -> highwater.v1.Metric
 	6,  // 4: highwater.v1.ListLagsResponse.lags:type_name -> highwater.v1.TopicLag
-	10, // 5: highwater.v1.ListLagsResponse.errors:type_name -> highwater.v1.ErrorDetail
+	13, // 5: highwater.v1.ListLagsResponse.errors:type_name -> highwater.v1.ErrorDetail
 	9,  // 6: highwater.v1.ListConnectionsResponse.connections:type_name -> highwater.v1.OpenConnection
-	10, // 7: highwater.v1.ListConnectionsResponse.errors:type_name -> highwater.v1.ErrorDetail
-	1,  // 8: highwater.v1.MonitorService.GetMetricHistory:input_type -> highwater.v1.GetMetricHistoryRequest
-	4,  // 9: highwater.v1.MonitorService.ListLags:input_type -> highwater.v1.ListLagsRequest
-	7,  // 10: highwater.v1.MonitorService.ListConnections:input_type -> highwater.v1.ListConnectionsRequest
-	2,  // 11: highwater.v1.MonitorService.GetMetricHistory:output_type -> highwater.v1.GetMetricHistoryResponse
-	5,  // 12: highwater.v1.MonitorService.ListLags:output_type -> highwater.v1.ListLagsResponse
-	8,  // 13: highwater.v1.MonitorService.ListConnections:output_type -> highwater.v1.ListConnectionsResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	13, // 7: highwater.v1.ListConnectionsResponse.errors:type_name -> highwater.v1.ErrorDetail
+	12, // 8: highwater.v1.GetNodeDiagnosticsResponse.settings:type_name -> highwater.v1.GetNodeDiagnosticsResponse.SettingsEntry
+	1,  // 9: highwater.v1.MonitorService.GetMetricHistory:input_type -> highwater.v1.GetMetricHistoryRequest
+	4,  // 10: highwater.v1.MonitorService.ListLags:input_type -> highwater.v1.ListLagsRequest
+	7,  // 11: highwater.v1.MonitorService.ListConnections:input_type -> highwater.v1.ListConnectionsRequest
+	10, // 12: highwater.v1.MonitorService.GetNodeDiagnostics:input_type -> highwater.v1.GetNodeDiagnosticsRequest
+	2,  // 13: highwater.v1.MonitorService.GetMetricHistory:output_type -> highwater.v1.GetMetricHistoryResponse
+	5,  // 14: highwater.v1.MonitorService.ListLags:output_type -> highwater.v1.ListLagsResponse
+	8,  // 15: highwater.v1.MonitorService.ListConnections:output_type -> highwater.v1.ListConnectionsResponse
+	11, // 16: highwater.v1.MonitorService.GetNodeDiagnostics:output_type -> highwater.v1.GetNodeDiagnosticsResponse
+	13, // [13:17] is the sub-list for method output_type
+	9,  // [9:13] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_highwater_v1_monitor_service_proto_init() }
@@ -866,7 +992,7 @@ func file_highwater_v1_monitor_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_highwater_v1_monitor_service_proto_rawDesc), len(file_highwater_v1_monitor_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,9 +21,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	MonitorService_GetMetricHistory_FullMethodName = "/highwater.v1.MonitorService/GetMetricHistory"
-	MonitorService_ListLags_FullMethodName         = "/highwater.v1.MonitorService/ListLags"
-	MonitorService_ListConnections_FullMethodName  = "/highwater.v1.MonitorService/ListConnections"
+	MonitorService_GetMetricHistory_FullMethodName   = "/highwater.v1.MonitorService/GetMetricHistory"
+	MonitorService_ListLags_FullMethodName           = "/highwater.v1.MonitorService/ListLags"
+	MonitorService_ListConnections_FullMethodName    = "/highwater.v1.MonitorService/ListConnections"
+	MonitorService_GetNodeDiagnostics_FullMethodName = "/highwater.v1.MonitorService/GetNodeDiagnostics"
 )
 
 // MonitorServiceClient is the client API for MonitorService service.
@@ -39,6 +40,9 @@ type MonitorServiceClient interface {
 	ListLags(ctx context.Context, in *ListLagsRequest, opts ...grpc.CallOption) (*ListLagsResponse, error)
 	// Lists the connections of clients, the oldest first. Needs the right to describe the cluster.
 	ListConnections(ctx context.Context, in *ListConnectionsRequest, opts ...grpc.CallOption) (*ListConnectionsResponse, error)
+	// Returns a node's settings, metrics and recent problems, for a report of a fault. They contain no secrets and no
+	// records. Needs the rights to describe the cluster and its settings.
+	GetNodeDiagnostics(ctx context.Context, in *GetNodeDiagnosticsRequest, opts ...grpc.CallOption) (*GetNodeDiagnosticsResponse, error)
 }
 
 type monitorServiceClient struct {
@@ -79,6 +83,16 @@ func (c *monitorServiceClient) ListConnections(ctx context.Context, in *ListConn
 	return out, nil
 }
 
+func (c *monitorServiceClient) GetNodeDiagnostics(ctx context.Context, in *GetNodeDiagnosticsRequest, opts ...grpc.CallOption) (*GetNodeDiagnosticsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetNodeDiagnosticsResponse)
+	err := c.cc.Invoke(ctx, MonitorService_GetNodeDiagnostics_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MonitorServiceServer is the server API for MonitorService service.
 // All implementations must embed UnimplementedMonitorServiceServer
 // for forward compatibility.
@@ -92,6 +106,9 @@ type MonitorServiceServer interface {
 	ListLags(context.Context, *ListLagsRequest) (*ListLagsResponse, error)
 	// Lists the connections of clients, the oldest first. Needs the right to describe the cluster.
 	ListConnections(context.Context, *ListConnectionsRequest) (*ListConnectionsResponse, error)
+	// Returns a node's settings, metrics and recent problems, for a report of a fault. They contain no secrets and no
+	// records. Needs the rights to describe the cluster and its settings.
+	GetNodeDiagnostics(context.Context, *GetNodeDiagnosticsRequest) (*GetNodeDiagnosticsResponse, error)
 	mustEmbedUnimplementedMonitorServiceServer()
 }
 
@@ -110,6 +127,9 @@ func (UnimplementedMonitorServiceServer) ListLags(context.Context, *ListLagsRequ
 }
 func (UnimplementedMonitorServiceServer) ListConnections(context.Context, *ListConnectionsRequest) (*ListConnectionsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListConnections not implemented")
+}
+func (UnimplementedMonitorServiceServer) GetNodeDiagnostics(context.Context, *GetNodeDiagnosticsRequest) (*GetNodeDiagnosticsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetNodeDiagnostics not implemented")
 }
 func (UnimplementedMonitorServiceServer) mustEmbedUnimplementedMonitorServiceServer() {}
 func (UnimplementedMonitorServiceServer) testEmbeddedByValue()                        {}
@@ -186,6 +206,24 @@ func _MonitorService_ListConnections_Handler(srv interface{}, ctx context.Contex
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MonitorService_GetNodeDiagnostics_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetNodeDiagnosticsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MonitorServiceServer).GetNodeDiagnostics(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MonitorService_GetNodeDiagnostics_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MonitorServiceServer).GetNodeDiagnostics(ctx, req.(*GetNodeDiagnosticsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // MonitorService_ServiceDesc is the grpc.ServiceDesc for MonitorService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -204,6 +242,10 @@ var MonitorService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListConnections",
 			Handler:    _MonitorService_ListConnections_Handler,
+		},
+		{
+			MethodName: "GetNodeDiagnostics",
+			Handler:    _MonitorService_GetNodeDiagnostics_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

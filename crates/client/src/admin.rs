@@ -242,11 +242,31 @@ impl Admin {
     /// # Errors
     /// Returns an error if the cluster rejects the request for any of them, or is unreachable.
     pub async fn describe_topics(&self, names: &[String]) -> Result<Vec<TopicDescription>, ClientError> {
+        self.describe_many(names, false).await
+    }
+
+    /// Like [`Admin::describe_topics`], with the offsets and sizes that the leaders report. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns the same errors. A partition without a leader has an error of its own.
+    pub async fn describe_topics_with_offsets(
+        &self,
+        names: &[String],
+    ) -> Result<Vec<TopicDescription>, ClientError> {
+        self.describe_many(names, true).await
+    }
+
+    async fn describe_many(
+        &self,
+        names: &[String],
+        include_offsets: bool,
+    ) -> Result<Vec<TopicDescription>, ClientError> {
         /// Topics can have thousands of partitions, and a response is limited.
         const TOPICS_PER_CALL: usize = 100;
         let mut topics = Vec::new();
         for names in names.chunks(TOPICS_PER_CALL) {
-            let request = DescribeTopicsRequest { names: names.to_vec(), ..Default::default() };
+            let request =
+                DescribeTopicsRequest { names: names.to_vec(), include_offsets, ..Default::default() };
             for result in self.cluster.describe_topics(request).await?.results {
                 match result.result.ok_or_else(|| self.protocol("no result for a topic"))? {
                     describe_topics_result::Result::Topic(topic) => topics.push(topic),

@@ -46,7 +46,7 @@ impl Client {
     /// # Errors
     /// Returns the same errors as [`Client::connect`].
     pub fn with_config(config: ClientConfig) -> Result<Self, ClientError> {
-        Ok(Self { cluster: Arc::new(Cluster::new(&config.bounded())?) })
+        Ok(Self { cluster: Cluster::new(&config.bounded())?.with_node_discovery() })
     }
 
     /// Returns a client whose queues, event buses and policies are those of a virtual host. Topics and groups belong to
@@ -58,7 +58,7 @@ impl Client {
     pub async fn in_virtual_host(&self, name: &str) -> Result<Self, ClientError> {
         let mut cluster = Cluster::new(&self.cluster.config)?;
         cluster.virtual_host = checked_host(&self.cluster, name).await?;
-        Ok(Self { cluster: Arc::new(cluster) })
+        Ok(Self { cluster: cluster.with_node_discovery() })
     }
 
     /// Returns the virtual host of the client's queues, or `None` for `/`.

@@ -3,11 +3,12 @@
 //!
 //! Metadata is fetched on first use of a topic. It is refreshed when it exceeds its maximum age, or when a
 //! response or a connection failure shows that it is stale. Concurrent callers share a single refresh
-//! ([`MetadataRefresh`]), regardless of how many partitions have lost their leader. Nothing runs in the
-//! background unless a caller needs metadata.
+//! ([`MetadataRefresh`]), regardless of how many partitions have lost their leader. Only the list of nodes is
+//! also refreshed in the background.
 
 mod metadata_cache;
 mod metadata_refresh;
+mod node_discovery;
 
 use std::future::Future;
 use std::sync::Arc;

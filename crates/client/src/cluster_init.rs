@@ -83,7 +83,8 @@ impl Contact {
     /// Returns an error if the node is unreachable, or if the server is not a node that supports cluster
     /// initialization.
     pub async fn identify(&self) -> Result<Introduced, ClientError> {
-        let call = |server: Server| async move { server.cluster().identify(v1::IdentifyRequest {}).await };
+        let call =
+            |server: Server| async move { server.cluster().identify(v1::IdentifyRequest::default()).await };
         introduced(self.connections.call_once(call).await?).ok_or_else(|| ClientError::Protocol {
             server: self.address.to_string(),
             what: "a response without the node's identity",

@@ -37,6 +37,8 @@ pub(crate) struct Bootstrap {
     stage: Mutex<Stage>,
     /// Why the cluster does not let this node join yet.
     obstacle: Mutex<Option<String>>,
+    /// Address of the last node that has looked for this one as a member of its cluster.
+    inviter: Mutex<Option<String>>,
     assignments: mpsc::Sender<PendingAssignment>,
 }
 
@@ -92,6 +94,7 @@ impl Bootstrap {
             founds: config.founds(),
             stage: Mutex::new(Stage::Opening),
             obstacle: Mutex::default(),
+            inviter: Mutex::default(),
             assignments,
         };
         (Arc::new(bootstrap), receiver)
@@ -108,6 +111,17 @@ impl Bootstrap {
 
     pub(crate) fn set_obstacle(&self, obstacle: Option<String>) {
         *self.obstacle.lock() = obstacle;
+    }
+
+    /// Ignores an invitation for the node that had this port before.
+    pub(crate) fn receive_invitation(&self, v1::Invitation { node_id, address, seed }: v1::Invitation) {
+        if node_id == self.node.0 && address == self.address {
+            *self.inviter.lock() = Some(seed);
+        }
+    }
+
+    pub(crate) fn inviter(&self) -> Option<String> {
+        self.inviter.lock().clone()
     }
 
     /// Returns the response to `Identify`.

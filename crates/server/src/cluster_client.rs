@@ -91,9 +91,14 @@ fn client(channels: &Channels, address: &str) -> Result<ClusterServiceClient<Cha
 ///
 /// # Errors
 /// Returns an error if the node does not respond.
-pub(crate) async fn identify(channels: &Channels, address: &str) -> Result<v1::IdentifyResponse, BrokerError> {
+pub(crate) async fn identify(
+    channels: &Channels,
+    address: &str,
+    invitation: Option<v1::Invitation>,
+) -> Result<v1::IdentifyResponse, BrokerError> {
     let mut client = client(channels, address)?;
-    let asked = tokio::time::timeout(CONNECT_TIMEOUT, client.identify(v1::IdentifyRequest {})).await;
+    let asked =
+        tokio::time::timeout(CONNECT_TIMEOUT, client.identify(v1::IdentifyRequest { invitation })).await;
     Ok(asked.map_err(|_| no_answer(address))?.map_err(|status| from_status(&status))?.into_inner())
 }
 

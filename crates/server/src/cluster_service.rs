@@ -69,8 +69,11 @@ impl Cluster {
 impl ClusterService for Cluster {
     async fn identify(
         &self,
-        _request: Request<v1::IdentifyRequest>,
+        request: Request<v1::IdentifyRequest>,
     ) -> Result<Response<v1::IdentifyResponse>, Status> {
+        if let Some(invitation) = request.into_inner().invitation {
+            self.bootstrap.receive_invitation(invitation);
+        }
         Ok(Response::new(self.bootstrap.response()))
     }
 

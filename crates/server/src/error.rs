@@ -39,6 +39,17 @@ pub enum StartError {
         /// Owner of the certificate.
         owner: CertificateOwner,
     },
+    /// The certificate is not valid for a host that the node advertises.
+    #[error(
+        "the certificate of this node is not valid for {host}, its host in {setting}. If the node has moved, write its \
+         file with `highwater cluster prepare --move NODE HOST`; otherwise, use `highwater cluster prepare --renew`"
+    )]
+    CertificateLacksHost {
+        /// The setting with the address.
+        setting: &'static str,
+        /// The host name or IP address.
+        host: String,
+    },
     /// Another process is already listening on the port.
     #[error(
         "{listener} cannot listen on {address}: another process uses the port. Stop that process or choose \

@@ -41,7 +41,7 @@ pub(crate) struct FrontEnds {
     pub(crate) engine: QueueEngine,
     pub(crate) management: Management,
     registry: Registry,
-    monitor: Arc<Monitor>,
+    pub(crate) monitor: Arc<Monitor>,
     budgets: Budgets,
     plan: MemoryPlan,
     grpc_stats: Arc<CallStats>,

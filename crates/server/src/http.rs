@@ -90,7 +90,8 @@ impl Readiness {
         let _ = self.access.set(access);
     }
 
-    async fn metrics_source(&self) -> String {
+    /// Returns the text of `/metrics`.
+    pub(crate) async fn metrics_source(&self) -> String {
         match self.metrics_source.get() {
             Some(metrics_source) => metrics_source(self.is_ready()).await,
             None => metrics::of_process(),

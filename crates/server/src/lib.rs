@@ -44,8 +44,8 @@ pub use self::listener::Listener;
 /// Earlier name of [`NodeEnvironment`], which released programs use.
 pub use self::node::NodeEnvironment as NodeParts;
 pub use self::node::{
-    BeforeReady, Node, NodeData, NodeEnvironment, StartOptions, check_definitions, load_certificates,
-    open_bucket, open_restore_bucket,
+    BeforeReady, Node, NodeCertificates, NodeData, NodeEnvironment, StartOptions, check_definitions,
+    load_certificates, open_bucket, open_restore_bucket,
 };
 pub use highwater_bucket::StorageUrl;
 /// Functions and types for recovering the Raft groups of a stopped node.

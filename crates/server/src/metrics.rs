@@ -8,6 +8,7 @@
 mod bucket;
 mod calls;
 mod certificate;
+mod cluster;
 mod damage;
 mod family;
 mod groups;
@@ -65,6 +66,7 @@ pub(crate) async fn of(
     let work = broker.request_metrics();
     let in_flight = (work.in_flight_bytes, work.in_flight_bytes_max);
     let mut families = process::families(is_ready);
+    families.push(cluster::info(broker));
     families.extend(certificate::families(expires_at));
     families.extend(topics::families(broker.admin().topic_metrics()));
     families.extend(requests::families(work));

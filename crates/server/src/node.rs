@@ -7,10 +7,12 @@ mod become_ready;
 mod begin;
 mod blocked_ports;
 mod bootstrap_or_join;
+mod certificates;
 mod client_ports;
 mod discard_damaged_data;
 pub(crate) mod environment;
 mod import_at_start;
+mod invite_empty_nodes;
 mod members;
 mod open_store;
 mod peer_admission;
@@ -47,6 +49,7 @@ use crate::error::{NodeFailure, ShutdownError, StartError};
 use crate::http::Readiness;
 use crate::listener::admin_socket::AdminSocket;
 
+pub use self::certificates::NodeCertificates;
 pub use self::environment::{NodeData, NodeEnvironment, load_certificates, open_bucket, open_restore_bucket};
 pub use self::import_at_start::check_definitions;
 pub(crate) use self::members::Members;
@@ -68,6 +71,13 @@ pub struct StartOptions {
     /// Runs once the node serves gRPC, unless it is read-only. The node becomes ready only afterwards, and an error ends
     /// the start.
     pub before_ready: Option<BeforeReady>,
+    /// Certificates that the caller has loaded, so that it can replace them during the start. By default, the node loads
+    /// those of its configuration.
+    pub certificates: Option<NodeCertificates>,
+    /// The node's settings by name, without secrets. `highwater debug bundle` collects them.
+    pub shown_settings: Vec<(String, String)>,
+    /// Returns the newest warnings and errors of the process, for the same command.
+    pub recent_problems: Option<fn() -> Vec<String>>,
 }
 
 /// A running node.
@@ -114,7 +124,7 @@ impl Node {
         config: NodeConfig,
         journal_dir: Option<PathBuf>,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Self::start_with_options(config, StartOptions { journal_dir, before_ready: None })
+        Self::start_with_options(config, StartOptions { journal_dir, ..StartOptions::default() })
     }
 
     /// Like [`Node::start`], with further options.
@@ -126,7 +136,11 @@ impl Node {
         options: StartOptions,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
         async move {
-            let environment = NodeEnvironment::machine(&config).await?;
+            let tls = match &options.certificates {
+                Some(certificates) => Some(certificates.tls().clone()),
+                None => load_certificates(&config)?,
+            };
+            let environment = NodeEnvironment::machine_with(&config, tls).await?;
             let bucket = open_bucket(&config)?;
             Self::begin(config, environment, bucket, options).boxed().await
         }

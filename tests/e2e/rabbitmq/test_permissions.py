@@ -158,6 +158,17 @@ def test_topic_permissions_limit_the_routing_keys_of_messages_copies_and_binding
         channel.exchange_bind("amq.fanout", "amq.topic", "#")
 
 
+def test_no_permission_restricts_a_listed_administrator(node, shop, connect, tmp_path):
+    user = node.account(shop)
+    node.admin.put(path("topic-permissions", shop, user), exchange="amq.topic", write="^own$", read="^own$")
+    (tmp_path / "password").write_text(PASSWORD)
+    node.run("user create", user, "--password-file", tmp_path / "password")
+    with refused("write access to topic 'other'"):
+        confirming(connect(node, shop, user)).basic_publish("amq.topic", "other", b"")
+    node.run("cluster set", f"super.users=User:{user}")
+    confirming(connect(node, shop, user)).basic_publish("amq.topic", "other", b"")
+
+
 def test_permissions_also_apply_over_http_and_no_consumer_sees_the_sender(node, shop, connect):
     channel = connect(node, shop, node.account(shop)).channel()
     channel.queue_declare("jobs", durable=True)

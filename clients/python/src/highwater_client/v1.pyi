@@ -528,20 +528,24 @@ class DescribeTopicsResult(_message.Message):
     def __init__(self, name: _Optional[str] = ..., topic: _Optional[_Union[TopicDescription, _Mapping]] = ..., error: _Optional[_Union[ErrorDetail, _Mapping]] = ...) -> None: ...
 
 class TopicDescription(_message.Message):
-    __slots__ = ("name", "topic_id", "replication_factor", "internal", "partitions", "configs")
+    __slots__ = ("name", "topic_id", "replication_factor", "internal", "partitions", "configs", "queue", "queue_virtual_host")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     REPLICATION_FACTOR_FIELD_NUMBER: _ClassVar[int]
     INTERNAL_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     CONFIGS_FIELD_NUMBER: _ClassVar[int]
+    QUEUE_FIELD_NUMBER: _ClassVar[int]
+    QUEUE_VIRTUAL_HOST_FIELD_NUMBER: _ClassVar[int]
     name: str
     topic_id: str
     replication_factor: int
     internal: bool
     partitions: _containers.RepeatedCompositeFieldContainer[PartitionDescription]
     configs: _containers.RepeatedCompositeFieldContainer[ConfigEntry]
-    def __init__(self, name: _Optional[str] = ..., topic_id: _Optional[str] = ..., replication_factor: _Optional[int] = ..., internal: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[PartitionDescription, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[ConfigEntry, _Mapping]]] = ...) -> None: ...
+    queue: str
+    queue_virtual_host: str
+    def __init__(self, name: _Optional[str] = ..., topic_id: _Optional[str] = ..., replication_factor: _Optional[int] = ..., internal: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[PartitionDescription, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[ConfigEntry, _Mapping]]] = ..., queue: _Optional[str] = ..., queue_virtual_host: _Optional[str] = ...) -> None: ...
 
 class PartitionDescription(_message.Message):
     __slots__ = ("partition", "leader_node_id", "leader_epoch", "replica_node_ids", "offsets", "error", "replicas", "leaving_node_ids")
@@ -912,7 +916,7 @@ class PartitionProblems(_message.Message):
     def __init__(self, count: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[PartitionProblem, _Mapping]]] = ...) -> None: ...
 
 class PartitionProblem(_message.Message):
-    __slots__ = ("topic", "topic_id", "partition", "leader_node_id", "node_ids", "reason", "is_lost", "has_survivor")
+    __slots__ = ("topic", "topic_id", "partition", "leader_node_id", "node_ids", "reason", "is_lost", "has_survivor", "has_one_replica")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -921,6 +925,7 @@ class PartitionProblem(_message.Message):
     REASON_FIELD_NUMBER: _ClassVar[int]
     IS_LOST_FIELD_NUMBER: _ClassVar[int]
     HAS_SURVIVOR_FIELD_NUMBER: _ClassVar[int]
+    HAS_ONE_REPLICA_FIELD_NUMBER: _ClassVar[int]
     topic: str
     topic_id: str
     partition: int
@@ -929,7 +934,8 @@ class PartitionProblem(_message.Message):
     reason: str
     is_lost: bool
     has_survivor: bool
-    def __init__(self, topic: _Optional[str] = ..., topic_id: _Optional[str] = ..., partition: _Optional[int] = ..., leader_node_id: _Optional[int] = ..., node_ids: _Optional[_Iterable[int]] = ..., reason: _Optional[str] = ..., is_lost: _Optional[bool] = ..., has_survivor: _Optional[bool] = ...) -> None: ...
+    has_one_replica: bool
+    def __init__(self, topic: _Optional[str] = ..., topic_id: _Optional[str] = ..., partition: _Optional[int] = ..., leader_node_id: _Optional[int] = ..., node_ids: _Optional[_Iterable[int]] = ..., reason: _Optional[str] = ..., is_lost: _Optional[bool] = ..., has_survivor: _Optional[bool] = ..., has_one_replica: _Optional[bool] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
     __slots__ = ("node_id", "incarnation", "address", "peer_address", "rack", "mode", "mode_since_ms", "feature_level_supported", "metadata_role", "replicas", "preferred_leaders", "is_reachable", "last_seen_ms", "report", "error", "kafka_address", "is_vacated", "only_replicas", "external_address", "kafka_external_address")
@@ -976,7 +982,7 @@ class NodeStatus(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., incarnation: _Optional[str] = ..., address: _Optional[str] = ..., peer_address: _Optional[str] = ..., rack: _Optional[str] = ..., mode: _Optional[_Union[NodeMode, str]] = ..., mode_since_ms: _Optional[int] = ..., feature_level_supported: _Optional[int] = ..., metadata_role: _Optional[_Union[MetadataRole, str]] = ..., replicas: _Optional[int] = ..., preferred_leaders: _Optional[int] = ..., is_reachable: _Optional[bool] = ..., last_seen_ms: _Optional[int] = ..., report: _Optional[_Union[NodeReport, _Mapping]] = ..., error: _Optional[_Union[ErrorDetail, _Mapping]] = ..., kafka_address: _Optional[str] = ..., is_vacated: _Optional[bool] = ..., only_replicas: _Optional[int] = ..., external_address: _Optional[str] = ..., kafka_external_address: _Optional[str] = ...) -> None: ...
 
 class NodeReport(_message.Message):
-    __slots__ = ("server_version", "uptime_ms", "metadata_version", "disk_total_bytes", "disk_free_bytes", "data_bytes", "leaders", "replicas", "quarantined", "read_only_reason", "certificate_valid_for_ms", "plain_connections", "faults", "set_aside_bytes", "stop_phase", "shared_users")
+    __slots__ = ("server_version", "uptime_ms", "metadata_version", "disk_total_bytes", "disk_free_bytes", "data_bytes", "leaders", "replicas", "quarantined", "read_only_reason", "certificate_valid_for_ms", "plain_connections", "faults", "set_aside_bytes", "stop_phase", "shared_users", "feature_level_newest")
     SERVER_VERSION_FIELD_NUMBER: _ClassVar[int]
     UPTIME_MS_FIELD_NUMBER: _ClassVar[int]
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -993,6 +999,7 @@ class NodeReport(_message.Message):
     SET_ASIDE_BYTES_FIELD_NUMBER: _ClassVar[int]
     STOP_PHASE_FIELD_NUMBER: _ClassVar[int]
     SHARED_USERS_FIELD_NUMBER: _ClassVar[int]
+    FEATURE_LEVEL_NEWEST_FIELD_NUMBER: _ClassVar[int]
     server_version: str
     uptime_ms: int
     metadata_version: int
@@ -1009,7 +1016,8 @@ class NodeReport(_message.Message):
     set_aside_bytes: int
     stop_phase: StopPhase
     shared_users: _containers.RepeatedCompositeFieldContainer[SharedUser]
-    def __init__(self, server_version: _Optional[str] = ..., uptime_ms: _Optional[int] = ..., metadata_version: _Optional[int] = ..., disk_total_bytes: _Optional[int] = ..., disk_free_bytes: _Optional[int] = ..., data_bytes: _Optional[int] = ..., leaders: _Optional[int] = ..., replicas: _Optional[int] = ..., quarantined: _Optional[int] = ..., read_only_reason: _Optional[str] = ..., certificate_valid_for_ms: _Optional[int] = ..., plain_connections: _Optional[int] = ..., faults: _Optional[_Iterable[_Union[NodeFault, _Mapping]]] = ..., set_aside_bytes: _Optional[int] = ..., stop_phase: _Optional[_Union[StopPhase, str]] = ..., shared_users: _Optional[_Iterable[_Union[SharedUser, _Mapping]]] = ...) -> None: ...
+    feature_level_newest: int
+    def __init__(self, server_version: _Optional[str] = ..., uptime_ms: _Optional[int] = ..., metadata_version: _Optional[int] = ..., disk_total_bytes: _Optional[int] = ..., disk_free_bytes: _Optional[int] = ..., data_bytes: _Optional[int] = ..., leaders: _Optional[int] = ..., replicas: _Optional[int] = ..., quarantined: _Optional[int] = ..., read_only_reason: _Optional[str] = ..., certificate_valid_for_ms: _Optional[int] = ..., plain_connections: _Optional[int] = ..., faults: _Optional[_Iterable[_Union[NodeFault, _Mapping]]] = ..., set_aside_bytes: _Optional[int] = ..., stop_phase: _Optional[_Union[StopPhase, str]] = ..., shared_users: _Optional[_Iterable[_Union[SharedUser, _Mapping]]] = ..., feature_level_newest: _Optional[int] = ...) -> None: ...
 
 class SharedUser(_message.Message):
     __slots__ = ("user", "subjects")
@@ -2575,6 +2583,29 @@ class OpenConnection(_message.Message):
     age_ms: int
     virtual_host: str
     def __init__(self, node_id: _Optional[int] = ..., protocol: _Optional[str] = ..., address: _Optional[str] = ..., user: _Optional[str] = ..., client: _Optional[str] = ..., is_encrypted: _Optional[bool] = ..., age_ms: _Optional[int] = ..., virtual_host: _Optional[str] = ...) -> None: ...
+
+class GetNodeDiagnosticsRequest(_message.Message):
+    __slots__ = ("node_id",)
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    def __init__(self, node_id: _Optional[int] = ...) -> None: ...
+
+class GetNodeDiagnosticsResponse(_message.Message):
+    __slots__ = ("settings", "metrics", "problems")
+    class SettingsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    METRICS_FIELD_NUMBER: _ClassVar[int]
+    PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    settings: _containers.ScalarMap[str, str]
+    metrics: str
+    problems: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, settings: _Optional[_Mapping[str, str]] = ..., metrics: _Optional[str] = ..., problems: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class MultiplexRequest(_message.Message):
     __slots__ = ("id", "cancel", "write", "read")

@@ -58,6 +58,12 @@ impl ClientTls {
         Self { config: Arc::new(trust.client_config()) }
     }
 
+    /// Returns a client with the same certificates for another ALPN protocol ID.
+    #[must_use]
+    pub fn for_protocol(&self, protocol: &[u8]) -> Self {
+        Self::of(ClientConfig::clone(&self.config), protocol)
+    }
+
     /// Creates the client with which a node connects to other nodes.
     pub(crate) fn of_node(credentials: &Credentials, protocol: &[u8]) -> Result<Self, TlsError> {
         let Credentials { roots, chain, key, .. } = credentials;

@@ -12,7 +12,9 @@ use highwater_types::TimestampMs;
 use parking_lot::RwLock;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::client::verify_server_name;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{DEFAULT_VERSIONS, Error as TlsError, ServerConfig};
 
@@ -126,6 +128,16 @@ impl NodeTls {
         self.current.read().credentials.expires_at()
     }
 
+    /// Returns whether a client accepts the certificate for this host name or IP address.
+    pub fn is_valid_for(&self, host: &str) -> bool {
+        let current = self.current.read();
+        let name = ServerName::try_from(host.trim_start_matches('[').trim_end_matches(']'));
+        let certificate = ParsedCertificate::try_from(&current.credentials.chain[0]);
+        name.is_ok_and(|name| {
+            certificate.is_ok_and(|certificate| verify_server_name(&certificate, &name).is_ok())
+        })
+    }
+
     /// Returns the number of open connections without TLS, except those for health checks and metrics.
     pub fn plain_connections(&self) -> u32 {
         self.plain_connections.load(Relaxed)
@@ -221,7 +233,6 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
     use tokio_rustls::TlsConnector;
     use tokio_rustls::rustls::client::{ClientConfig, ClientConnection};
-    use tokio_rustls::rustls::pki_types::ServerName;
     use tokio_rustls::rustls::version::TLS12;
     use tokio_rustls::rustls::{HandshakeKind, RootCertStore, SupportedProtocolVersion};
 

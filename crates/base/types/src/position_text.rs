@@ -38,7 +38,7 @@ pub fn parse(text: &str, now: TimestampMs, expected: &str) -> Result<Position, S
         _ => {}
     }
     if let Some(age) = text.strip_prefix('-')
-        && let Ok(age) = humantime::parse_duration(age)
+        && let Ok(age) = crate::time_text::parse_duration(age)
     {
         return Ok(Position::Time(now.before(age)));
     }

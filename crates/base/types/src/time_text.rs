@@ -1,7 +1,7 @@
 //! Parses times in RFC 3339 and ISO 8601 formats. The time of day, or just its seconds, can be omitted.
 
 use std::ops::Range;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use crate::TimestampMs;
 
@@ -15,6 +15,18 @@ pub(crate) enum MissingZone {
     MeansUtc,
     /// Used for times written by other programs, because these could be in any time zone.
     IsRejected,
+}
+
+/// Parses a duration such as `7d` or `1h 30m`. Units may be capitals, as in `7D`.
+///
+/// # Errors
+/// Says what is wrong, and names the units.
+pub fn parse_duration(text: &str) -> Result<Duration, humantime::DurationError> {
+    humantime::parse_duration(text).or_else(|error| {
+        // `M` alone has always meant months, so in `1H30M` it is not taken for minutes.
+        let has_months = text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M");
+        if has_months { Err(error) } else { humantime::parse_duration(&text.to_lowercase()) }
+    })
 }
 
 /// Converts a number that is probably a time in seconds since 1970. Returns `None` for all other numbers.

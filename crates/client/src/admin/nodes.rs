@@ -9,12 +9,12 @@ use highwater_proto::v1::{
     AdvertiseRequest, AdvertiseResponse, AlterClusterSettingsRequest, AlterClusterSettingsResponse,
     ApplyReassignmentRequest, ApplyReassignmentResponse, CancelReassignmentsRequest,
     CancelReassignmentsResponse, ConfigEntry, DescribeClusterSettingsRequest, DescribeNodeRequest,
-    DescribeNodeResponse, GetClusterStatusRequest, GetClusterStatusResponse, ListReassignmentsRequest,
-    ListReassignmentsResponse, PlanReassignmentRequest, PlanReassignmentResponse, PrepareStopRequest,
-    PrepareStopResponse, RecoverPartitionRequest, RecoverPartitionResponse, RemoveNodeRequest,
-    RemoveNodeResponse, ReplaceNodeRequest, ReplaceNodeResponse, SetNodeModeRequest, SetNodeModeResponse,
-    TransferLeaderRequest, TransferLeaderResponse, UnpinPartitionsRequest, UnpinPartitionsResponse,
-    plan_reassignment_request,
+    DescribeNodeResponse, GetClusterStatusRequest, GetClusterStatusResponse, GetNodeDiagnosticsRequest,
+    GetNodeDiagnosticsResponse, ListReassignmentsRequest, ListReassignmentsResponse, PlanReassignmentRequest,
+    PlanReassignmentResponse, PrepareStopRequest, PrepareStopResponse, RecoverPartitionRequest,
+    RecoverPartitionResponse, RemoveNodeRequest, RemoveNodeResponse, ReplaceNodeRequest, ReplaceNodeResponse,
+    SetNodeModeRequest, SetNodeModeResponse, TransferLeaderRequest, TransferLeaderResponse,
+    UnpinPartitionsRequest, UnpinPartitionsResponse, plan_reassignment_request,
 };
 use highwater_types::NodeId;
 use tonic::{Response, Status};
@@ -126,6 +126,16 @@ impl Admin {
     pub async fn cluster_status(&self) -> Result<GetClusterStatusResponse, ClientError> {
         let request = GetClusterStatusRequest { min_metadata_version: self.cluster.metadata_version_min() };
         self.survey(|server: Server| async move { server.admin().get_cluster_status(request).await }).await
+    }
+
+    /// Returns a node's settings, metrics and recent problems. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster rejects the request, or if that node is unreachable or older than 0.6.0.
+    pub async fn node_diagnostics(&self, node: NodeId) -> Result<GetNodeDiagnosticsResponse, ClientError> {
+        let request = GetNodeDiagnosticsRequest { node_id: node.0 };
+        let call = |server: Server| async move { server.monitor().get_node_diagnostics(request).await };
+        self.cluster.connections.call_any(call).await
     }
 
     /// Returns a node's state and, if the node is being drained or removed, the remaining work. Cancel-safe.

@@ -73,6 +73,10 @@ impl MetadataCache {
         self.nodes.is_empty() || leaders.any(|leader| leader.node.is_some_and(|n| !self.nodes.contains_key(&n)))
     }
 
+    pub(crate) fn has_nodes(&self) -> bool {
+        !self.nodes.is_empty()
+    }
+
     pub(crate) fn addresses(&self) -> Vec<Arc<str>> {
         self.nodes.values().cloned().collect()
     }

@@ -8,6 +8,7 @@ use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::backup_service_client::BackupServiceClient;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
+use highwater_proto::v1::monitor_service_client::MonitorServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::v1::rabbit_mq_service_client::RabbitMqServiceClient;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
@@ -69,6 +70,10 @@ impl Server {
 
     pub(crate) fn cluster(&self) -> ClusterServiceClient<LoginChannel> {
         ClusterServiceClient::new(self.channel.clone())
+    }
+
+    pub(crate) fn monitor(&self) -> MonitorServiceClient<LoginChannel> {
+        MonitorServiceClient::new(self.channel.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn groups(&self) -> GroupServiceClient<LoginChannel> {

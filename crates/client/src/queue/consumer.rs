@@ -6,11 +6,16 @@ use std::time::Duration;
 
 use highwater_types::Backoff;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::held_message::HeldMessage;
 use super::take_stream::TakeStream;
 use super::{Queue, client_id};
 use crate::error::ClientError;
+
+/// An election or a restart is over sooner.
+const WARN_AFTER: Duration = Duration::from_secs(5);
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Receives the messages of a queue, created by [`Queue::consumer`]. Several messages can be held at the same time.
 ///
@@ -23,15 +28,24 @@ pub struct QueueConsumer {
     /// The attempt to connect, if there is one. It is a task, so that it continues if the caller stops waiting.
     connecting: JoinSet<Result<TakeStream, ClientError>>,
     backoff: Backoff,
+    /// `None` while the consumer is connected. Otherwise, when to warn of the outage next.
+    warn_at: Option<Instant>,
 }
 
 impl QueueConsumer {
     pub(super) fn new(queue: Queue, capacity: u32) -> Self {
         let backoff = queue.cluster.config.backoff();
-        Self { queue, capacity: capacity.max(1), stream: None, connecting: JoinSet::new(), backoff }
+        Self {
+            queue,
+            capacity: capacity.max(1),
+            stream: None,
+            connecting: JoinSet::new(),
+            backoff,
+            warn_at: None,
+        }
     }
 
-    /// Waits for the next message. Reconnects for as long as it takes.
+    /// Waits for the next message. Reconnects for as long as it takes, and logs a warning if that is long.
     ///
     /// Cancel-safe: if the future is dropped, no message is lost, and an attempt to connect continues.
     ///
@@ -46,7 +60,7 @@ impl QueueConsumer {
                         continue;
                     }
                     Some(Ok(Ok(stream))) => {
-                        self.stream = Some(stream);
+                        (self.stream, self.warn_at) = (Some(stream), None);
                         continue;
                     }
                     Some(Ok(Err(error))) => Err(error),
@@ -70,7 +84,7 @@ impl QueueConsumer {
                 if !error.is_retriable() {
                     return Err(error);
                 }
-                tracing::debug!(%error, queue = %self.queue.name(), "lost the connection to a queue; reconnecting");
+                self.log_outage(&error);
             }
             let delay = self.backoff.next_wait();
             self.connect_after(delay);
@@ -94,6 +108,15 @@ impl QueueConsumer {
             Some(stream) => stream.close().await,
             None => Ok(()),
         }
+    }
+
+    fn log_outage(&mut self, error: &ClientError) {
+        let (now, queue) = (Instant::now(), self.queue.name());
+        if now < *self.warn_at.get_or_insert(now + WARN_AFTER) {
+            return tracing::debug!(%error, %queue, "lost the connection to a queue; reconnecting");
+        }
+        tracing::warn!(%error, %queue, "cannot take messages from the queue; trying again");
+        self.warn_at = Some(now + WARN_INTERVAL);
     }
 
     fn connect_after(&mut self, delay: Duration) {

@@ -33,7 +33,7 @@ pub use bound_secret::bind_to_user;
 pub use password_hash::{HashAlgorithm, PasswordHash};
 pub use permissions::{HostRight, Permissions, TopicPermissions};
 pub use quota::{Quota, QuotaEntity, QuotaKind, Transfer};
-pub use requester::{Affiliation, Aliases, Requester, check_administrators};
+pub use requester::{Affiliation, Aliases, Requester, check_administrators, plain_user, prefixed_user};
 pub use rule::{AccessRule, Operation, Pattern, Permission, Resource, ResourceKind, RuleUser};
 pub use scram::{ITERATIONS_ACCEPTED, Mechanism, ScramClient, ScramCredential, ScramError, ScramExchange};
 pub use shared_map::SharedMap;

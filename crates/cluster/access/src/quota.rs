@@ -1,6 +1,7 @@
 //! Quotas: limits on how fast clients can send and receive records. They follow Kafka's model, so Kafka's tools
 //! can manage them.
 
+use std::fmt;
 use std::num::NonZeroU64;
 
 /// Whether a quota applies to a user or to a client id.
@@ -32,6 +33,13 @@ impl QuotaEntity {
     }
 }
 
+impl fmt::Display for QuotaEntity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = if self.kind == QuotaKind::User { "user" } else { "client id" };
+        write!(f, "{kind} {}", self.name.as_deref().unwrap_or(Self::DEFAULT))
+    }
+}
+
 /// Direction in which a client transfers records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Transfer {
@@ -48,6 +56,13 @@ pub struct Quota {
     pub produce: Option<u64>,
     /// Limit for consumed records.
     pub consume: Option<u64>,
+}
+
+impl fmt::Display for Quota {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = |limit: Option<u64>| limit.map_or("unlimited".to_owned(), |limit| format!("{limit} B/s"));
+        write!(f, "produce {}, consume {}", shown(self.produce), shown(self.consume))
+    }
 }
 
 impl Quota {

@@ -91,6 +91,16 @@ impl RuleUser {
     }
 }
 
+/// Returns `carol` for `carol` and for `User:carol`, because both are one user. `User:Group:ops` is no group, so it stays.
+pub fn plain_user(name: &str) -> &str {
+    name.strip_prefix(USER).filter(|user| !user.is_empty() && !is_principal(user)).unwrap_or(name)
+}
+
+/// Returns the other spelling of a plain name, under which rules and quotas may be stored too.
+pub fn prefixed_user(plain: &str) -> String {
+    format!("{USER}{plain}")
+}
+
 /// Checks a list of administrators, as in Kafka's `super.users`.
 ///
 /// # Errors

@@ -53,6 +53,20 @@ impl AccessRule {
     }
 }
 
+impl fmt::Display for AccessRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let user = if let RuleUser::Named(name) = &self.user { name } else { "*" };
+        let verb = if self.permission == Permission::Deny { "may not" } else { "may" };
+        let name = match &self.pattern {
+            Pattern::Any => "*".to_owned(),
+            Pattern::Literal(name) => name.clone(),
+            Pattern::Prefix(prefix) => format!("{prefix}*"),
+        };
+        write!(f, "{user} {verb} {} {}", self.operation, Resource { kind: self.kind, name: &name })?;
+        self.host.map_or(Ok(()), |host| write!(f, " from {host}"))
+    }
+}
+
 /// User to whom a rule applies.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RuleUser {

@@ -138,6 +138,8 @@ pub struct PartitionProblem {
     pub is_lost: bool,
     /// Whether the replicas that are left are no majority, but [`Admin::recover_partition`] can continue from one.
     pub has_survivor: bool,
+    /// Whether the partition has a single replica.
+    pub has_one_replica: bool,
 }
 
 impl Admin {

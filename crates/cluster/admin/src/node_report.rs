@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use highwater_consensus::MemberStatus;
-use highwater_controller::PartitionPhase;
+use highwater_controller::{FeatureLevel, PartitionPhase};
 use highwater_node_runtime::node_fault::NodeFault;
 use highwater_node_runtime::node_report::NodeReport;
 use highwater_types::{Distribution, disk_report};
@@ -58,6 +58,7 @@ impl Admin {
             failed: self.replicas.failed(),
             faults: self.faults(),
             stop_phase: self.announced_stop.phase(),
+            feature_level_newest: FeatureLevel::NEWEST.0,
             ..NodeReport::default()
         };
         report.faults.extend(full.and_then(|full| full.fault(self.cluster.node())));

@@ -87,6 +87,7 @@ impl ClusterReports {
             reason,
             is_lost: false,
             has_survivor: false,
+            has_one_replica: topic.partition(id.index).is_some_and(|record| record.holders().count() == 1),
         }
     }
 

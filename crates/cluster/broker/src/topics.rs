@@ -307,11 +307,22 @@ impl Topics {
     /// # Errors
     /// Returns an error if the topic was not deleted. After a `TIMEOUT`, the topic might still be deleted.
     pub async fn delete(&self, topic: &TopicRef) -> Result<u64, BrokerError> {
+        let deleted = self.cluster.check_or_propose(&self.deletion(topic)?, false).await;
+        deleted.map_err(|error| error.with_topic(&topic.name))
+    }
+
+    /// Checks a deletion against this node's metadata.
+    ///
+    /// # Errors
+    /// Returns the error with which [`Topics::delete`] would probably fail.
+    pub fn check_deletion(&self, topic: &TopicRef) -> Result<(), BrokerError> {
+        self.cluster.check(&self.deletion(topic)?).map(drop)
+    }
+
+    fn deletion(&self, topic: &TopicRef) -> Result<MetadataCommand, BrokerError> {
         let image = self.cluster.image();
         let record = not_internal(find_topic(&image, topic)?)?;
-        let delete = MetadataCommand::DeleteTopic { topic: record.id, at: self.clock.latest() };
-        let deleted = self.cluster.check_or_propose(&delete, false).await;
-        deleted.map_err(|error| error.with_topic(&topic.name))
+        Ok(MetadataCommand::DeleteTopic { topic: record.id, at: self.clock.latest() })
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use highwater_access::AccountError;
 use highwater_routing::RoutingError;
 use highwater_types::limits::PARTITIONS_PER_TOPIC_MAX;
+use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{
     ClusterId, ConfigError, ErrorCode, Incarnation, NodeId, PartitionId, PartitionIndex, PointNumber,
     TimestampMs, TopicId, TopicName, TopicNameError,
@@ -111,10 +112,7 @@ pub enum MetadataError {
         node: NodeId,
     },
     /// The command requires a higher feature level than the cluster has.
-    #[error(
-        "this needs feature level {required}; the cluster uses level {current}, which rises by itself when \
-         every node runs a version that knows it"
-    )]
+    #[error("this needs feature level {required}, and the cluster uses level {current}: {RAISE_FEATURE_LEVEL}")]
     FeatureLevelTooLow {
         /// Level required by the command.
         required: FeatureLevel,

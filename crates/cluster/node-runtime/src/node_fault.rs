@@ -121,8 +121,7 @@ impl NodeFault {
         Self::new(
             DISK_FULL,
             format!("the journal's disk of node {node} is full"),
-            "other nodes lead its partitions where they can; free some space on the disk of data.journal_dir, \
-             and it continues by itself",
+            "free some space on the disk of data.journal_dir, and it continues by itself",
         )
     }
 
@@ -132,8 +131,7 @@ impl NodeFault {
             DISK_FULL,
             format!("the disk of node {node} has run out of inodes, and counts as full"),
             format!(
-                "other nodes lead its partitions where they can; delete files on the file system of {setting} until \
-                 `df -i` shows a few hundred free inodes, and it continues by itself"
+                "delete files on the file system of {setting} until `df -i` shows a few hundred free inodes"
             ),
         )
     }
@@ -143,8 +141,7 @@ impl NodeFault {
         Self::new(
             MEMORY_SHORT,
             format!("node {node} is short of memory for {purpose}"),
-            "clients wait, and frozen ones are disconnected: the node's log names them; give the node more \
-             memory, or let clients use smaller requests",
+            "give the node more memory, or let clients use smaller requests; its log names the frozen clients",
         )
     }
 }

@@ -47,6 +47,8 @@ pub struct NodeReport {
     pub empty: Vec<PartitionId>,
     /// `None` unless somebody has announced that the node will be stopped.
     pub stop_phase: Option<StopPhase>,
+    /// Newest feature level of the node's program, whatever level the node holds. 0 if it is too old to say.
+    pub feature_level_newest: u32,
 }
 
 /// How far a node is in preparing its stop.

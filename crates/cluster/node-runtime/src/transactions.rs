@@ -16,6 +16,7 @@ use highwater_transactions::{Action, Answer, Call, DecodeError, Enlist, Producer
 use highwater_types::dynamic_settings::TRANSACTION_TIMEOUT_MAX;
 use highwater_types::limits::TRANSACTIONAL_ID_BYTES_MAX;
 use highwater_types::topic_name::GROUPS_TOPIC;
+use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{
     Durability, ErrorCode, NodeId, PartitionId, PartitionIndex, PauseToken, TopicId, TransactionNumber,
 };
@@ -203,7 +204,7 @@ impl Transactions {
         if !self.cluster.image().has_level(FeatureLevel::TRANSACTIONS) {
             return Err(BrokerError::new(
                 ErrorCode::Unsupported,
-                "transactions work once all nodes run a version that has them: finish the upgrade",
+                format!("transactions need a higher feature level: {RAISE_FEATURE_LEVEL}"),
             ));
         }
         let index = crc32c::crc32c(id.as_bytes()).checked_rem(self.shard_count()).ok_or_else(no_coordinator)?;

@@ -3,6 +3,7 @@
 use futures_util::future::BoxFuture;
 use highwater_controller::FeatureLevel;
 use highwater_node_runtime::error::BrokerError;
+use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{ClusterId, ErrorCode, PointNumber, RestorePointId, TimestampMs};
 
 use super::Backups;
@@ -132,7 +133,7 @@ impl Backups {
     pub(crate) fn require_bucket(&self) -> Result<(), BrokerError> {
         self.archive().map_err(|error| BrokerError::invalid_request(error.to_string()))?;
         if !self.cluster.image().has_level(FeatureLevel::BUCKET) {
-            let message = "backups need this version on all nodes: finish the upgrade first";
+            let message = format!("backups need a higher feature level: {RAISE_FEATURE_LEVEL}");
             return Err(BrokerError::new(ErrorCode::Unsupported, message));
         }
         Ok(())

@@ -28,7 +28,9 @@ impl AdminService for Api {
         request: Request<v1::CreateTopicRequest>,
     ) -> Result<Response<v1::CreateTopicResponse>, Status> {
         let session = self.session(&request);
-        let grant = session.grant(to::CreateTopic, &request.get_ref().name).map_err(status)?;
+        let grant = session
+            .grant_change(to::CreateTopic, &request.get_ref().name, request.get_ref().validate_only)
+            .map_err(status)?;
         let wait_max = convert::wait_max(request.metadata());
         let request = request.into_inner();
         record_topic(&request.name);
@@ -86,7 +88,9 @@ impl AdminService for Api {
         request: Request<v1::AlterTopicConfigsRequest>,
     ) -> Result<Response<v1::AlterTopicConfigsResponse>, Status> {
         let session = self.session(&request);
-        let grant = session.grant(to::AlterTopicSettings, &request.get_ref().topic).map_err(status)?;
+        let grant = session
+            .grant_change(to::AlterTopicSettings, &request.get_ref().topic, request.get_ref().validate_only)
+            .map_err(status)?;
         let request = request.into_inner();
         record_topic(&request.topic);
         let alter = AlterTopic {
@@ -104,7 +108,9 @@ impl AdminService for Api {
         request: Request<v1::AddPartitionsRequest>,
     ) -> Result<Response<v1::AddPartitionsResponse>, Status> {
         let session = self.session(&request);
-        let grant = session.grant(to::AddPartitions, &request.get_ref().topic).map_err(status)?;
+        let grant = session
+            .grant_change(to::AddPartitions, &request.get_ref().topic, request.get_ref().validate_only)
+            .map_err(status)?;
         let wait_max = convert::wait_max(request.metadata());
         let request = request.into_inner();
         record_topic(&request.topic);
@@ -124,7 +130,7 @@ impl AdminService for Api {
         request: Request<v1::DeleteTopicRequest>,
     ) -> Result<Response<v1::DeleteTopicResponse>, Status> {
         let session = self.session(&request);
-        let grant = session.grant(to::DeleteTopic, &request.get_ref().topic).map_err(status)?;
+        let grant = session.grant_deletion(&request.get_ref().topic).map_err(status)?;
         let request = request.into_inner();
         record_topic(&request.topic);
         let topic = convert::topic_ref(request.topic, &request.topic_id).map_err(status)?;
@@ -157,7 +163,7 @@ impl AdminService for Api {
         request: Request<v1::UndeleteTopicRequest>,
     ) -> Result<Response<v1::UndeleteTopicResponse>, Status> {
         let session = self.session(&request);
-        let grant = session.grant(to::DeleteTopic, &request.get_ref().topic).map_err(status)?;
+        let grant = session.grant_deletion(&request.get_ref().topic).map_err(status)?;
         let request = request.into_inner();
         record_topic(&request.topic);
         let deleted = convert::topic_ref(request.topic, &request.topic_id).map_err(status)?;

@@ -1,4 +1,4 @@
-//! The `MonitorService`: recent metrics, lags and connections.
+//! The `MonitorService`: recent metrics, lags, connections and diagnostics.
 
 use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::forward::Origin;
@@ -33,5 +33,14 @@ impl MonitorService for Api {
         let listed =
             self.monitor.connections(self.session(&request), Origin::of(&request), request.into_inner());
         listed.await.map(Response::new).map_err(status)
+    }
+
+    async fn get_node_diagnostics(
+        &self,
+        request: Request<v1::GetNodeDiagnosticsRequest>,
+    ) -> Result<Response<v1::GetNodeDiagnosticsResponse>, Status> {
+        let found =
+            self.monitor.diagnostics(self.session(&request), Origin::of(&request), request.into_inner());
+        found.await.map(Response::new).map_err(status)
     }
 }

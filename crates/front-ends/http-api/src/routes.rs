@@ -315,8 +315,10 @@ mod tests {
         // These have routes for a single message.
         without.retain(|name| !["Take", "Extend", "Settle"].contains(name));
         // These serve `node prepare-stop`, `node advertise` and `apply`.
-        without
-            .retain(|name| !["PrepareStop", "Advertise", "CheckPassword", "ListQueueSettings"].contains(name));
+        without.retain(|name| {
+            !["PrepareStop", "Advertise", "CheckPassword", "ListQueueSettings", "GetNodeDiagnostics"]
+                .contains(name)
+        });
         // With a link, a stolen cookie could renew itself forever.
         assert_eq!(without.extract_if(.., |name| *name == "CreateConsoleLink").count(), 1);
         assert_eq!(without, ["InitProducer", "JoinGroup", "Heartbeat", "LeaveGroup"]);

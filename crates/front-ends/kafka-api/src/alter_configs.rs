@@ -95,7 +95,7 @@ impl Handler {
     ) -> Result<(), Rejection> {
         let grant = match resource_type {
             resource_type::TOPIC => {
-                let grant = call.session.grant(to::AlterTopicSettings, name)?;
+                let grant = call.session.grant_change(to::AlterTopicSettings, name, validate_only)?;
                 let topic = grant.describe()?;
                 let SettingChanges { set, reset } = plan(&topic.configs)?;
                 let validate_only = validate_only || (set.is_empty() && reset.is_empty());
@@ -104,7 +104,7 @@ impl Handler {
                 return Ok(grant.alter(alter).await.map(drop)?);
             }
             resource_type::GROUP => {
-                let grant = call.session.grant(to::AlterGroupSettings, name)?;
+                let grant = call.session.grant_change(to::AlterGroupSettings, name, validate_only)?;
                 let changes = plan(&grant.settings()?)?;
                 if changes != SettingChanges::default() {
                     grant.alter_settings(changes, validate_only).await?;

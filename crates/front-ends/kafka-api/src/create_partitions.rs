@@ -40,7 +40,7 @@ impl Handler {
         validate_only: bool,
         wait_max: Duration,
     ) -> Result<(), Rejection> {
-        let grant = call.session.grant(to::AddPartitions, &topic.name)?;
+        let grant = call.session.grant_change(to::AddPartitions, &topic.name, validate_only)?;
         let before = grant.partition_count().unwrap_or_default();
         let total = u32::try_from(topic.count).unwrap_or_default();
         let placement = match topic.assignments {

@@ -53,7 +53,7 @@ impl Handler {
         wait_max: Duration,
     ) -> CreatableTopicResult {
         let name = topic.name.clone();
-        let grant = match call.session.grant(to::CreateTopic, &name) {
+        let grant = match call.session.grant_change(to::CreateTopic, &name, validate_only) {
             Ok(grant) => grant,
             Err(error) => return failed(name, error.into()),
         };

@@ -45,7 +45,7 @@ impl Handler {
     fn find_topic<'a>(&self, call: &'a Call, asked: &DeleteTopicState) -> Result<FoundTopic<'a>, Rejection> {
         match (&asked.name, asked.topic_id) {
             (Some(name), id) if id.is_nil() => {
-                let grant = call.session.grant(to::DeleteTopic, name)?;
+                let grant = call.session.grant_deletion(name)?;
                 let id = grant.topic_id()?;
                 Ok((grant, id))
             }
@@ -57,7 +57,7 @@ impl Handler {
                 let denied = |error| {
                     Rejection::new(errors::admin_code(&error), "the user has no right to delete this topic")
                 };
-                Ok((call.session.grant(to::DeleteTopic, &name).map_err(denied)?, TopicId(id)))
+                Ok((call.session.grant_deletion(&name).map_err(denied)?, TopicId(id)))
             }
             _ => {
                 let message = "a topic must be identified by either its name or its id";

@@ -11,11 +11,14 @@ mod transactions;
 
 use std::marker::PhantomData;
 
+use futures_util::future::BoxFuture;
 use highwater_broker::{Broker, BrokerError};
 
-use crate::{Action, Session};
+use crate::{Action, Session, to};
 
 pub use transactions::Addition;
+
+type Outcome<'a, T> = BoxFuture<'a, Result<T, BrokerError>>;
 
 /// Shows that the sender may perform the action `A` on a topic, a group or the cluster. Use it for one request only,
 /// because rights can change.
@@ -23,7 +26,7 @@ pub use transactions::Addition;
 /// ```
 /// # use highwater_gateway::{BrokerError, Session, to};
 /// async fn delete(session: &Session) -> Result<u64, BrokerError> {
-///     session.grant(to::DeleteTopic, "orders")?.delete(None).await
+///     session.grant_deletion("orders")?.delete(None).await
 /// }
 /// ```
 ///
@@ -49,7 +52,30 @@ impl Session {
     /// validating a request, so that a client without rights learns nothing.
     pub fn grant<A: Action>(&self, action: A, name: &str) -> Result<Grant<'_, A>, BrokerError> {
         self.rights.require(action, name)?;
-        Ok(Grant { session: self, name: name.to_owned(), action: PhantomData })
+        Ok(self.granted(name))
+    }
+
+    /// Like [`Session::grant`], for a change that the sender may only want checked. The audit log leaves that out.
+    pub fn grant_change<A: Action>(
+        &self,
+        action: A,
+        name: &str,
+        validate_only: bool,
+    ) -> Result<Grant<'_, A>, BrokerError> {
+        match validate_only {
+            true => self.rights.check(action, name).map(|()| self.granted(name)),
+            false => self.grant(action, name),
+        }
+    }
+
+    /// Asks for permission to delete a topic, or to bring it back. The grant's methods write to the audit log, because
+    /// only they know which of the two happens.
+    pub fn grant_deletion(&self, name: &str) -> Result<Grant<'_, to::DeleteTopic>, BrokerError> {
+        self.rights.check(to::DeleteTopic, name).map(|()| self.granted(name))
+    }
+
+    fn granted<A>(&self, name: &str) -> Grant<'_, A> {
+        Grant { session: self, name: name.to_owned(), action: PhantomData }
     }
 }
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use highwater_access::{ANONYMOUS, Quota, QuotaEntity, QuotaKind, SharedMap, Transfer};
+use highwater_access::{ANONYMOUS, Quota, QuotaEntity, QuotaKind, SharedMap, Transfer, prefixed_user};
 use highwater_broker::Broker;
 use highwater_types::limits::{ACCESS_NAME_BYTES_MAX, QUOTA_USES_MAX};
 use parking_lot::Mutex;
@@ -125,7 +125,15 @@ fn find(
         let name = name[..name.floor_char_boundary(ACCESS_NAME_BYTES_MAX)].to_owned();
         let own = QuotaEntity { kind, name: Some(name) };
         let default = QuotaEntity { kind, name: None };
-        let limit = [&own, &default].into_iter().find_map(|entity| quotas.get(entity)?.limit(transfer));
+        let limit_of = |entity: &QuotaEntity| {
+            let prefixed = || {
+                let plain = entity.name.as_deref().unwrap_or(QuotaEntity::DEFAULT);
+                let name = (kind == QuotaKind::User).then(|| prefixed_user(plain))?;
+                quotas.get(&QuotaEntity { kind, name: Some(name) })?.limit(transfer)
+            };
+            quotas.get(entity).and_then(|quota| quota.limit(transfer)).or_else(prefixed)
+        };
+        let limit = limit_of(&own).or_else(|| limit_of(&default));
         Some((own, limit?))
     })
 }
@@ -155,5 +163,9 @@ mod tests {
         assert_eq!(limit(&of_clients, "ada", Some("x")), Some(("x".to_owned(), 4)));
         assert_eq!(limit(&of_clients, "ada", None), None, "clients without an id share nothing");
         assert!(find(&all, Transfer::Consume, "ada", Some("app")).is_none());
+        let prefixed = [quota(QuotaKind::User, Some("User:ada"), 5), quota(QuotaKind::User, Some("User:*"), 6)];
+        let prefixed = SharedMap::from_iter(prefixed);
+        assert_eq!(limit(&prefixed, "ada", None), Some(("ada".to_owned(), 5)));
+        assert_eq!(limit(&prefixed, "bob", None), Some(("bob".to_owned(), 6)));
     }
 }

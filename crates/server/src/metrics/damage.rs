@@ -67,8 +67,18 @@ pub(super) fn families(figures: &DamageMetrics, damaged: &[DamagedPartition]) ->
         "Number of corrupt segments in each corrupt replica on this node, by topic and partition. 0 if the \
          whole replica is out of service and its corrupt segments are unknown.",
     );
-    families.push(damaged.iter().fold(by_replica, |family, DamagedPartition { topic, index, segments }| {
-        family.with(vec![("topic", topic.clone()), ("partition", index.to_string())], *segments)
-    }));
+    families.push(damaged.iter().fold(
+        by_replica,
+        |family, DamagedPartition { topic, index, segments, .. }| {
+            family.with(vec![("topic", topic.clone()), ("partition", index.to_string())], *segments)
+        },
+    ));
+    families.push(
+        gauge(
+            "highwater_quarantined_only_replicas",
+            "Number of corrupt replicas on this node whose partition has no other replica to repair them from.",
+        )
+        .value(damaged.iter().filter(|partition| partition.is_only_replica).count() as u64),
+    );
     families
 }

@@ -17,6 +17,7 @@ use highwater_grpc_api::Grpc;
 use highwater_listener::Incoming;
 use highwater_listener::connection::Entrance;
 use highwater_listener::connection_limit::Slots;
+use highwater_proto::v1::GetNodeDiagnosticsResponse;
 use highwater_storage::directory::{Identity, Shutdown};
 use highwater_tls::NodeTls;
 use highwater_types::{Random, parallelism};
@@ -33,7 +34,7 @@ use super::open_store::Location;
 use super::serve_while_starting::serve_while_starting;
 use super::start::{Addresses, NodeStart, StartedNode};
 use super::watch_for_failures::{first_failure, watch_listener, watch_node};
-use super::{BeforeReady, Members, Node, StartOptions};
+use super::{BeforeReady, Members, Node, NodeCertificates, StartOptions, invite_empty_nodes};
 use crate::bootstrap::{Bootstrap, PendingAssignment, Stage};
 use crate::cluster_client::Channels;
 use crate::config::NodeConfig;
@@ -52,7 +53,7 @@ impl Node {
         config: NodeConfig,
         environment: NodeEnvironment,
         bucket: Option<Arc<dyn Bucket>>,
-        StartOptions { journal_dir, before_ready }: StartOptions,
+        StartOptions { journal_dir, before_ready, shown_settings, recent_problems, .. }: StartOptions,
     ) -> Result<Self, StartError> {
         let restore_bucket = open_restore_bucket(&config)?;
         let import = ImportAtStart::read(&config)?;
@@ -69,10 +70,17 @@ impl Node {
                 .map_err(StartError::Thread)?;
         let mut incoming = node.accept_grpc(environment.grpc, calls, Arc::clone(&contacts.members));
 
+        let certificates = node.tls.clone().map(|tls| NodeCertificates::of(&node.config, tls));
+        let channels = Arc::new(Channels::new(environment.dial, contacts.known.clone()));
         let start = NodeStart {
             config: &node.config,
             addresses: node.addresses,
-            join: ClusterJoin::new(Arc::clone(&contacts.bootstrap), node.readiness.clone(), assignments),
+            join: ClusterJoin::new(
+                Arc::clone(&contacts.bootstrap),
+                node.readiness.clone(),
+                assignments,
+                certificates,
+            ),
             report: node.report.clone(),
             clock: environment.clock,
             random: environment.random,
@@ -81,7 +89,7 @@ impl Node {
             restore_bucket,
             replication,
             dialer: environment.dialer,
-            channels: Arc::new(Channels::new(environment.dial, contacts.known.clone())),
+            channels: Arc::clone(&channels),
             known: contacts.known.clone(),
             own_thread: environment.own_thread,
         };
@@ -89,6 +97,9 @@ impl Node {
         let amqp = environment.amqp.map(|listener| node.ports.accept("amqp", listener));
         let (front_ends, grpc) = node.start_front_ends(&started.broker, &contacts, &http_port).await?;
 
+        let inviting = invite_empty_nodes::run(Arc::clone(&started.broker), channels);
+        tokio::spawn(node.stopping.clone().run_until_cancelled_owned(inviting));
+        publish_diagnostics(&front_ends, node.readiness.clone(), shown_settings, recent_problems);
         if let Some(tls) = &node.tls {
             report_tls(&started.broker, tls.clone());
         }
@@ -349,6 +360,20 @@ fn publish_metrics(
             metrics::of(broker, session, stats, engine, expires_at, is_ready).await
         }
         .boxed()
+    });
+}
+
+/// Lets `highwater debug bundle` collect this node's part.
+fn publish_diagnostics(
+    front_ends: &FrontEnds,
+    readiness: Readiness,
+    settings: Vec<(String, String)>,
+    recent_problems: Option<fn() -> Vec<String>>,
+) {
+    front_ends.monitor.set_diagnostics(move || {
+        let (readiness, settings) = (readiness.clone(), settings.iter().cloned().collect());
+        let problems = recent_problems.map(|read| read()).unwrap_or_default();
+        async move { GetNodeDiagnosticsResponse { settings, metrics: readiness.metrics_source().await, problems } }.boxed()
     });
 }
 

@@ -1,6 +1,6 @@
 //! Finds the cluster for a node without data. Whichever of these events happens first decides:
 //!
-//! - Another configured node reports that it belongs to a cluster. This node joins that cluster.
+//! - Another configured node, or one that has invited this node, reports that it belongs to a cluster. This node joins it.
 //! - This node receives a cluster assignment from `highwater cluster init`.
 //! - All other configured nodes report that they belong to no cluster, and this node is configured to bootstrap
 //!   one.
@@ -14,10 +14,12 @@ use highwater_broker::KnownNodes;
 use highwater_storage::directory::DirectoryOptions;
 use tokio::sync::{mpsc, oneshot};
 
+use super::certificates::NodeCertificates;
 use super::seed_discovery::SeedDiscovery;
 use crate::bootstrap::{Bootstrap, ClusterAssignment, PendingAssignment, Stage};
 use crate::cluster_client::Channels;
 use crate::config::NodeConfig;
+use crate::error::StartError;
 use crate::http::{Health, Readiness};
 
 /// Determines a node's cluster, and reports the progress to other nodes and in `/readyz`.
@@ -25,6 +27,7 @@ pub(super) struct ClusterJoin {
     bootstrap: Arc<Bootstrap>,
     readiness: Readiness,
     assignments: mpsc::Receiver<PendingAssignment>,
+    certificates: Option<NodeCertificates>,
 }
 
 /// Options for creating the data directory.
@@ -39,8 +42,9 @@ impl ClusterJoin {
         bootstrap: Arc<Bootstrap>,
         readiness: Readiness,
         assignments: mpsc::Receiver<PendingAssignment>,
+        certificates: Option<NodeCertificates>,
     ) -> Self {
-        Self { bootstrap, readiness, assignments }
+        Self { bootstrap, readiness, assignments, certificates }
     }
 
     /// Returns the state used to respond to `Identify` requests.
@@ -82,12 +86,17 @@ impl ClusterJoin {
     }
 
     /// Waits without a timeout until the node's cluster is known. Cluster assignments received after that are
-    /// rejected.
-    pub(super) async fn wait(&mut self, config: &NodeConfig, channels: &Channels) -> NewDirectory {
+    /// rejected. Fails at once if the other nodes would not accept this node's certificate.
+    pub(super) async fn wait(
+        &mut self,
+        config: &NodeConfig,
+        channels: &Channels,
+    ) -> Result<NewDirectory, StartError> {
+        self.certificates.as_ref().map_or(Ok(()), NodeCertificates::check_hosts)?;
         self.set_stage(Stage::WithoutCluster);
         tracing::info!("{}", self.bootstrap.unavailable_reason());
-        let seed_discovery = SeedDiscovery { config, channels };
-        tokio::select! {
+        let seed_discovery = SeedDiscovery { config, channels, bootstrap: &self.bootstrap };
+        Ok(tokio::select! {
             assigned = self.assignments.recv() => match assigned {
                 Some(PendingAssignment { assignment: ClusterAssignment { cluster, founds, seeds }, done }) => {
                     tracing::info!(%cluster, founds, "this node was assigned to a cluster");
@@ -98,9 +107,7 @@ impl ClusterJoin {
                 // Unreachable, because `self.bootstrap` keeps the sender alive.
                 None => std::future::pending().await,
             },
-            cluster = seed_discovery.run() => {
-                NewDirectory { options: DirectoryOptions::new(config.node, cluster), confirm: None }
-            }
-        }
+            options = seed_discovery.run() => NewDirectory { options, confirm: None },
+        })
     }
 }

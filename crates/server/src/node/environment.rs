@@ -97,9 +97,12 @@ impl NodeEnvironment {
     /// # Errors
     /// Returns an error if a listener cannot listen on its address or is not allowed to.
     pub async fn machine(config: &NodeConfig) -> Result<Self, StartError> {
+        Self::machine_with(config, load_certificates(config)?).await
+    }
+
+    pub(super) async fn machine_with(config: &NodeConfig, tls: Option<NodeTls>) -> Result<Self, StartError> {
         os::warn_unless_linux();
         raise_open_files_max();
-        let tls = load_certificates(config)?;
         let plain = if config.insecure { PlainClients::Allowed } else { PlainClients::Refused };
         // Health checks and metrics scrapers on this machine are allowed to connect without TLS.
         let plain_http = if config.insecure { PlainClients::Allowed } else { PlainClients::Local };

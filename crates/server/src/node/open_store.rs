@@ -59,7 +59,7 @@ pub(super) async fn open(
     let NewDirectory { options, confirm } = if is_born || config.founds_by_itself() {
         NewDirectory { options: DirectoryOptions::new(config.node, None), confirm: None }
     } else {
-        join.wait(config, channels).await
+        join.wait(config, channels).await?
     };
     let mut recovery = Recovery {
         root: root.clone(),

@@ -1,4 +1,5 @@
-//! Queries the configured seeds and initial voters to find the cluster for a node without data.
+//! Queries the configured seeds and initial voters to find the cluster for a node without data. If none of them is a
+//! member, it also asks a node that has invited this one.
 //!
 //! Even the node that is configured to bootstrap the cluster queries them first. It might have bootstrapped the
 //! cluster before its disk was erased. Invariant: this node bootstraps a cluster only if all other nodes report
@@ -7,10 +8,12 @@
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use highwater_proto::internal::v1;
+use highwater_storage::directory::DirectoryOptions;
 use highwater_types::ClusterId;
 use tokio::time::sleep;
 
 use super::{ATTEMPTS_PER_LOG_LINE, SEED_RETRY_INTERVAL};
+use crate::bootstrap::Bootstrap;
 use crate::cluster_client::{Channels, identify};
 use crate::config::NodeConfig;
 
@@ -18,6 +21,7 @@ use crate::config::NodeConfig;
 pub(super) struct SeedDiscovery<'a> {
     pub(super) config: &'a NodeConfig,
     pub(super) channels: &'a Channels,
+    pub(super) bootstrap: &'a Bootstrap,
 }
 
 /// Response from one node.
@@ -31,14 +35,11 @@ enum SeedAnswer {
 }
 
 impl SeedDiscovery<'_> {
-    /// Queries the other nodes repeatedly until the cluster is known. Returns the cluster to join, or `None`
-    /// if this node must bootstrap one.
-    pub(super) async fn run(&self) -> Option<ClusterId> {
+    /// Queries the other nodes repeatedly until the cluster is known. Returns the options for the data directory,
+    /// which name no cluster if this node must bootstrap one.
+    pub(super) async fn run(&self) -> DirectoryOptions {
         let addresses = self.config.addresses_to_join();
-        if addresses.is_empty() {
-            // There are no nodes to query, so only a cluster assignment can determine the cluster.
-            return std::future::pending().await;
-        }
+        let options = |cluster| DirectoryOptions::new(self.config.node, cluster);
         let mut attempt = 0_u32;
         loop {
             let is_said = attempt.is_multiple_of(ATTEMPTS_PER_LOG_LINE);
@@ -49,7 +50,7 @@ impl SeedDiscovery<'_> {
                 match said {
                     SeedAnswer::Member(cluster) => {
                         tracing::info!(%cluster, address, "joining a cluster");
-                        return Some(cluster);
+                        return options(Some(cluster));
                     }
                     SeedAnswer::NoCluster => {
                         free += 1;
@@ -63,11 +64,17 @@ impl SeedDiscovery<'_> {
                     SeedAnswer::NoAnswer(_) => {}
                 }
             }
+            if let Some(address) = self.bootstrap.inviter()
+                && let SeedAnswer::Member(cluster) = self.ask(&address).await
+            {
+                tracing::info!(%cluster, address, "joining the cluster that has this node as a member");
+                return DirectoryOptions { seeds: vec![address], ..options(Some(cluster)) };
+            }
             if self.config.founds() && free == addresses.len() {
                 tracing::info!(
                     "no other node of the configuration belongs to a cluster, so this node founds one"
                 );
-                return None;
+                return options(None);
             }
             attempt = attempt.wrapping_add(1);
             sleep(SEED_RETRY_INTERVAL).await;
@@ -75,7 +82,7 @@ impl SeedDiscovery<'_> {
     }
 
     async fn ask(&self, address: &str) -> SeedAnswer {
-        let answer = match identify(self.channels, address).await {
+        let answer = match identify(self.channels, address, None).await {
             Ok(answer) => answer,
             Err(error) => return SeedAnswer::NoAnswer(error.to_string()),
         };

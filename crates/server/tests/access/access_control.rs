@@ -621,7 +621,7 @@ async fn every_administrative_method_that_changes_something_is_logged() {
     let log = CapturedLog::start(LevelFilter::INFO);
     let node = SecureNode::start(&[]).await;
     let channel = node.channel(ADMIN).await;
-    let entries = || log.text().matches("administrative request").count();
+    let entries = || log.text().matches("highwater::audit").count();
     for path in
         methods().iter().filter(|path| path.contains(".AdminService/") || path.contains(".AccessService/"))
     {

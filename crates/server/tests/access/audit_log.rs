@@ -41,10 +41,24 @@ async fn every_protocol_logs_who_changed_what() {
     grpc.create_topic(create).await.expect("created");
     let delete = v1::DeleteTopicRequest { topic: "orders".to_owned(), ..v1::DeleteTopicRequest::default() };
     grpc.delete_topic(delete).await.expect("deleted");
+    let undelete = v1::UndeleteTopicRequest { topic: "orders".to_owned(), ..Default::default() };
+    grpc.undelete_topic(undelete).await.expect("it is back");
+    let set = [("deletion.protection".to_owned(), "true".to_owned())].into();
+    let protect = v1::AlterTopicConfigsRequest { topic: "orders".to_owned(), set, ..Default::default() };
+    grpc.alter_topic_configs(v1::AlterTopicConfigsRequest { validate_only: true, ..protect.clone() })
+        .await
+        .expect("valid");
+    grpc.alter_topic_configs(protect).await.expect("protected");
+    let delete = v1::DeleteTopicRequest { topic: "orders".to_owned(), ..v1::DeleteTopicRequest::default() };
+    grpc.delete_topic(delete).await.expect_err("it is protected");
     node.set_password("clerk", "secret").await;
     let mut queues = QueueServiceClient::new(node.channel(ADMIN).await);
     let create = v1::CreateQueueRequest { name: "jobs".to_owned(), ..v1::CreateQueueRequest::default() };
     queues.create_queue(create).await.expect("created");
+    queues
+        .purge_queue(v1::PurgeQueueRequest { name: "jobs".to_owned(), ..Default::default() })
+        .await
+        .expect("purged");
     queues
         .delete_queue(v1::DeleteQueueRequest { name: "jobs".to_owned(), ..Default::default() })
         .await
@@ -80,9 +94,15 @@ async fn every_protocol_logs_who_changed_what() {
     let denials: Vec<&str> = log.lines().filter(|line| is_denial(line)).collect();
     let names_all = |line: &str| line.contains("user=\"clerk\"") && line.contains("to=delete topic payments");
     assert!(matches!(denials[..], [line] if names_all(line)), "{denials:?}\n{log}");
+    let refusals: Vec<&str> = log.lines().filter(|line| line.contains("request refused")).collect();
+    let names_cause = |line: &str| line.contains("refused=delete topic orders") && line.contains("protect");
+    assert!(matches!(refusals[..], [line] if names_cause(line)), "{refusals:?}");
     for change in [
         "create topic orders",
         "delete topic orders",
+        "undelete topic orders",
+        "alter-configs topic orders",
+        "delete records of topic jobs",
         "SetUser",
         "create topic jobs",
         "delete topic jobs",

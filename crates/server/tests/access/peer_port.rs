@@ -115,9 +115,9 @@ async fn the_certificates_of_other_nodes_and_of_nodes_that_never_joined_are_refu
     ping(&node, Client::Stranger).await.expect_err("no certificate");
 
     let mut member = ClusterServiceClient::new(node.channel_of_node(Client::Node).await);
-    member.identify(IdentifyRequest {}).await.expect("it is the node itself");
+    member.identify(IdentifyRequest::default()).await.expect("it is the node itself");
     let mut outsider = ClusterServiceClient::new(node.channel_of_node(Client::RemovedNode).await);
-    outsider.identify(IdentifyRequest {}).await.expect_err("not in the cluster");
+    outsider.identify(IdentifyRequest::default()).await.expect_err("not in the cluster");
 }
 
 #[tokio::test]
@@ -164,7 +164,7 @@ async fn a_removed_node_joins_again_only_with_a_new_certificate() {
     let refused = ping(&first, Client::RemovedNode).await.expect_err("an old certificate");
     assert!(refused.to_string().contains("its certificate is from before its removal"), "{refused}");
     let mut thief = ClusterServiceClient::new(first.channel_of_node(Client::RemovedNode).await);
-    thief.identify(IdentifyRequest {}).await.expect_err("an old certificate");
+    thief.identify(IdentifyRequest::default()).await.expect_err("an old certificate");
 }
 
 #[tokio::test]
@@ -173,7 +173,7 @@ async fn calls_between_nodes_are_refused_on_the_port_for_clients() {
     let mut client = ClusterServiceClient::new(node.connect().await);
     let refused = client.report_node(highwater_proto::internal::v1::ReportNodeRequest {}).await;
     assert_eq!(refused.expect_err("only nodes may").code(), Code::PermissionDenied);
-    client.identify(IdentifyRequest {}).await.expect("a node that joins asks this");
+    client.identify(IdentifyRequest::default()).await.expect("a node that joins asks this");
     let mut node = ClusterServiceClient::new(node.connect_as_node().await);
     node.report_node(highwater_proto::internal::v1::ReportNodeRequest {}).await.expect("a node may");
 }
@@ -187,5 +187,5 @@ async fn silent_strangers_do_not_keep_nodes_out() {
     }
     soon("the oldest stranger has to go", strangers[0].read_u8()).await.expect_err("closed");
     let mut member = ClusterServiceClient::new(node.channel_of_node(Client::Node).await);
-    soon("a node gets in", member.identify(IdentifyRequest {})).await.expect("answered");
+    soon("a node gets in", member.identify(IdentifyRequest::default())).await.expect("answered");
 }

@@ -202,7 +202,7 @@ impl NewNode {
     async fn until_unborn(&self, other: &SecureNode) -> IdentifyResponse {
         let mut admin = ClusterServiceClient::new(other.channel_to(self.grpc, ADMIN).await);
         eventually_some("the node waits for a cluster", async || {
-            let said = admin.identify(IdentifyRequest {}).await.expect("answered").into_inner();
+            let said = admin.identify(IdentifyRequest::default()).await.expect("answered").into_inner();
             (said.state() == NodeState::Unborn).then_some(said)
         })
         .await

@@ -54,7 +54,7 @@ impl Voters {
 
     async fn state(&self, id: u64) -> Option<NodeState> {
         let channel = channel(self.grpc[usize::try_from(id - 1).expect("small")]).await?;
-        let answer = ClusterServiceClient::new(channel).identify(IdentifyRequest {}).await.ok()?;
+        let answer = ClusterServiceClient::new(channel).identify(IdentifyRequest::default()).await.ok()?;
         Some(answer.into_inner().state())
     }
 
@@ -194,7 +194,7 @@ async fn a_founder_with_an_erased_disk_waits_for_an_unreachable_seed() {
     eventually("the first knows its cluster", async || voters.state(1).await == Some(NodeState::Awaiting))
         .await;
     let channel = channel(voters.grpc[0]).await.expect("it listens");
-    let said = ClusterServiceClient::new(channel).identify(IdentifyRequest {}).await.expect("answered");
+    let said = ClusterServiceClient::new(channel).identify(IdentifyRequest::default()).await.expect("answered");
     assert_eq!(said.into_inner().cluster_id, founded);
     starting.into_iter().for_each(|node| node.abort());
     fourth.abort();

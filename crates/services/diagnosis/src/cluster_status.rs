@@ -21,6 +21,8 @@ pub struct PartitionProblem {
     /// Whether the replicas that are left are no majority, but it can continue from one of them.
     #[serde(default)]
     pub has_survivor: bool,
+    #[serde(default)]
+    pub has_one_replica: bool,
 }
 
 /// What the cluster moves by itself.
@@ -127,6 +129,7 @@ impl From<Option<v1::PartitionProblems>> for PartitionSet {
             reason: problem.reason,
             is_lost: problem.is_lost,
             has_survivor: problem.has_survivor,
+            has_one_replica: problem.has_one_replica,
         };
         Self { count: problems.count, partitions: problems.partitions.into_iter().map(partition).collect() }
     }

@@ -1,5 +1,5 @@
 //! Derives problems and notices from a cluster's status. The most serious ones come first, each with advice on
-//! what to do.
+//! what to do. Each is one sentence, and so is its advice: causes and alternatives belong in `describe`.
 //!
 //! A cluster is healthy if
 //! - every node responds, accepts records and has disk space, unless the balancer has moved everything away from it,
@@ -86,6 +86,8 @@ pub enum FindingKind {
     RestoreCopying,
     /// A node lacks an address for clients that other nodes have.
     AddressMissing,
+    /// The setting `cluster.feature_level_max` keeps the cluster from using the features of its version.
+    FeatureLevelHeld,
 }
 
 /// A problem or notice.
@@ -112,22 +114,13 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
         found.push(cluster_finding(
             Kind::NoMetadataLeader,
             message,
-            "start nodes until a majority of the metadata's voters is up; if all disks came back from snapshots, \
-             stop all nodes and run `highwater recover --snapshot` on each; if most are gone for good, \
-             see `highwater recover --help`",
+            "start a majority of the nodes; `highwater recover --help` is for lost disks, and `highwater recover \
+             --snapshot` for disks that all came back from snapshots",
         ));
     }
     let describe = |first: &str| format!("`highwater partition describe {first}`");
     found.extend(unavailable(status));
-    found.extend(partition_finding(
-        &status.quarantined,
-        Kind::PartitionsQuarantined,
-        ["has a damaged replica", "have a damaged replica"],
-        |first| match status.quarantined.partitions.first() {
-            Some(partition) => format!("{first} {}; see {}", partition.reason, describe(first)),
-            None => format!("see {}", describe(first)),
-        },
-    ));
+    found.extend(damaged(&status.quarantined));
     found.extend(awaited_voters(status));
     for node in status.nodes.iter().filter(|node| !node.is_vacated) {
         found.extend((!node.is_reachable).then(|| unreachable(node, is_awaited(status, node))));
@@ -165,6 +158,7 @@ pub(crate) fn notices(status: &ClusterStatus) -> Vec<Finding> {
         found.extend(missing_addresses(node, &status.nodes));
     }
     found.extend(shared_users(&status.nodes));
+    found.extend(held_feature_level(&status.nodes));
     found.extend(status.backup.iter().flat_map(Backup::notices));
     if status.reassignments > 0 {
         let count = counted(status.reassignments.into(), "partition");
@@ -189,6 +183,36 @@ pub(crate) fn notices(status: &ClusterStatus) -> Vec<Finding> {
     found
 }
 
+/// Returns up to two findings: about damage that no other replica can repair, and about the rest.
+fn damaged(PartitionSet { count, partitions }: &PartitionSet) -> impl Iterator<Item = Finding> {
+    let (only, others): (Vec<_>, Vec<_>) =
+        partitions.iter().cloned().partition(|partition| partition.has_one_replica);
+    // Partitions that are not listed are taken to have further replicas, unless no listed one has.
+    let only_count = if others.is_empty() && !only.is_empty() { *count } else { only.len() as u32 };
+    let only = PartitionSet { count: only_count, partitions: only };
+    let others = PartitionSet { count: count.saturating_sub(only_count), partitions: others };
+    let kind = FindingKind::PartitionsQuarantined;
+    let findings = [
+        partition_finding(
+            &only,
+            kind,
+            ["has lost records in its only replica", "have lost records in their only replica"],
+            |first| {
+                format!(
+                    "restore the topic from a backup, or delete the records up to the end of the damage, which `highwater \
+                     partition describe {first}` shows"
+                )
+            },
+        ),
+        partition_finding(&others, kind, ["has a damaged replica", "have a damaged replica"], |first| {
+            format!(
+                "check the disk; `highwater partition describe {first}` shows the damage, and what its repair waits for"
+            )
+        }),
+    ];
+    findings.into_iter().flatten()
+}
+
 /// Returns up to three findings about the partitions without a leader: those that are lost, those that can continue from
 /// one replica, and those that wait for their nodes.
 fn unavailable(status: &ClusterStatus) -> impl Iterator<Item = Finding> {
@@ -209,14 +233,11 @@ fn unavailable(status: &ClusterStatus) -> impl Iterator<Item = Finding> {
     }
     let kind = FindingKind::PartitionsUnavailable;
     let advice_if_lost = |first: &str| {
-        let reason = &lost.partitions[0].reason;
-        format!("{first}: {reason}. It will never have a leader again: delete its topic, and create it anew")
+        format!("restore or delete its topic; `highwater partition describe {first}` shows the lost replicas")
     };
     let advice_if_surviving = |first: &str| {
         format!(
-            "{first}: {}. If this stays, continue from a replica that is left: `highwater partition recover {first}` \
-             says what is at risk, and asks",
-            surviving.partitions[0].reason
+            "if this stays, `highwater partition recover {first}` says what is at risk, and continues from a replica that is left"
         )
     };
     let advice_if_waiting =
@@ -247,7 +268,8 @@ fn when_led_again(status: &ClusterStatus, waiting: &PartitionSet) -> String {
     let is_down_with_only_replicas = |id: u64| {
         status.nodes.iter().any(|node| node.node_id == id && !node.is_reachable && node.only_replicas > 0)
     };
-    let mut holders = waiting.partitions.iter().flat_map(|partition| &partition.node_ids).copied();
+    let single = waiting.partitions.iter().filter(|partition| partition.has_one_replica);
+    let mut holders = single.flat_map(|partition| &partition.node_ids).copied();
     match holders.find(|id| is_down_with_only_replicas(*id)) {
         Some(id) => format!("those whose only replica is on node {id} return only with its data"),
         None => "a new leader is elected within seconds once a majority of its replicas is up".to_owned(),
@@ -284,10 +306,9 @@ fn vacated(node: &NodeView) -> Finding {
         true => ("has a full disk", "free some space"),
         false => ("counts as dead", "start it again"),
     };
-    let message = format!("node {id} {what}; its replicas are on other nodes now");
+    let message = format!("node {id} {what}, and its replicas are on other nodes now");
     let remove = if node.is_reachable { format!("`highwater node drain {id}`, then ") } else { String::new() };
-    let next =
-        format!("{back}, and it gets replicas again; or remove it: {remove}`highwater node remove {id}`");
+    let next = format!("{back}, or remove it: {remove}`highwater node remove {id}`");
     node_finding(FindingKind::NodeVacated, node, message, next)
 }
 
@@ -344,17 +365,15 @@ fn is_awaited(status: &ClusterStatus, node: &NodeView) -> bool {
 
 fn unreachable(node: &NodeView, is_awaited: bool) -> Finding {
     let id = node.node_id;
-    if let Some(damage) = node.error.as_deref().and_then(|error| error.strip_prefix(DAMAGED_AT_START)) {
+    if node.error.as_deref().is_some_and(|error| error.starts_with(DAMAGED_AT_START)) {
         let next = match node.only_replicas {
-            0 => "it rejoins by itself once a majority without it has all its data: start the other nodes",
-            _ => {
-                "keep a copy of its data, which has the only replica of some topics; if all disks came back from \
-                 snapshots, use `highwater recover --snapshot`; otherwise, it rejoins once you delete those topics, \
-                 which loses their records"
-            }
+            0 => "start the other nodes, and it rejoins by itself".to_owned(),
+            _ => format!(
+                "keep a copy of its data, which has the only replica of some topics, and see `highwater node describe {id}`"
+            ),
         };
-        let message = format!("node {id} cannot start: {damage}");
-        return node_finding(FindingKind::NodeUnreachable, node, message, next.to_owned());
+        let message = format!("node {id} cannot start, because its data is damaged or an old copy");
+        return node_finding(FindingKind::NodeUnreachable, node, message, next);
     }
     let ago = node.last_seen_ms.map(|ms| format!(", last heard of {} ago", span(Duration::from_millis(ms))));
     let message = format!("node {id} does not answer{}", ago.unwrap_or_default());
@@ -362,10 +381,9 @@ fn unreachable(node: &NodeView, is_awaited: bool) -> Finding {
         NodeMode::Maintenance => {
             format!("it is in maintenance; when it is started again: `highwater node activate {id}`")
         }
-        _ if is_awaited && node.only_replicas == 0 => format!(
-            "start it again with its data, without which partitions have no leader; if that is gone for good, run \
-             `highwater node replace {id}`, and start it with an empty disk"
-        ),
+        _ if is_awaited && node.only_replicas == 0 => {
+            format!("start it again with its data, or with an empty disk after `highwater node replace {id}`")
+        }
         NodeMode::Draining if node.replicas == 0 => {
             format!("it is drained; remove it from the cluster: `highwater node remove {id}`")
         }
@@ -380,25 +398,21 @@ fn unreachable(node: &NodeView, is_awaited: bool) -> Finding {
              `highwater node replace {id}`",
             counted(node.only_replicas.into(), "partition")
         ),
-        _ => format!(
-            "start it again; if it is running, check the network and its cluster.seeds; if its disk is lost, \
-             use an empty one; to remove it instead: `highwater node drain {id}`, then `highwater node remove \
-             {id}`"
-        ),
+        _ => format!("start it again, or see the other ways in `highwater node describe {id}`"),
     };
     node_finding(FindingKind::NodeUnreachable, node, message, next)
 }
 
 fn read_only(node: &NodeView) -> Option<Finding> {
-    let reason = node.read_only_reason.as_ref()?;
-    let message = format!("node {} does not accept records: {reason}", node.node_id);
+    node.read_only_reason.as_ref()?;
+    let id = node.node_id;
+    let message = format!("node {id} does not accept records, because its data is damaged");
     let next = match node.only_replicas {
-        0 => "keep it running: it recovers by itself once the other nodes are up and have all its data; if \
-              there are no other nodes, stop it and check its data directory with `highwater inspect`"
-            .to_owned(),
+        0 => format!(
+            "keep it running, and it recovers from the other nodes; `highwater node describe {id}` shows the damage"
+        ),
         count => format!(
-            "it cannot recover by itself while it has the only replica of {}: copy what can still be read, then \
-             delete these topics; if there are no other nodes, restore a backup",
+            "it has the only replica of {}, so see `highwater node describe {id}`",
             counted(count.into(), "partition")
         ),
     };
@@ -421,10 +435,8 @@ fn full_disk(node: &NodeView) -> Option<Finding> {
         "the disk of node {id} has no more than its reserve of {} left: the node rejects records",
         bytes(DISK_RESERVE_BYTES)
     );
-    let next = "other nodes lead its partitions where they can; free some space, shorten a topic's retention with \
-                `highwater topic alter`, use `highwater topic delete-records`, or delete a topic or empty a queue, and \
-                it continues by itself"
-        .to_owned();
+    let next =
+        "free some space, shorten a topic's retention, delete records or a topic, or empty a queue".to_owned();
     Some(node_finding(FindingKind::DiskFull, node, message, next))
 }
 
@@ -484,9 +496,8 @@ fn plain_connections(node: &NodeView) -> Option<Finding> {
 
 fn shared_users(nodes: &[NodeView]) -> Vec<Finding> {
     let shared: BTreeMap<_, _> = nodes.iter().flat_map(|node| &node.shared_users).collect();
-    let next = "if they are not the same program or person, tell them apart with the cluster setting \
-                ssl.principal.mapping.rules; DEFAULT makes each subject a user of its own, so first repeat the \
-                allow and deny rules of all common names for their subjects";
+    let next = "if they are not one program or person, repeat all rules of common names for their subjects, then set \
+                ssl.principal.mapping.rules=DEFAULT";
     let findings = shared.into_iter().map(|(user, subjects)| {
         let (user, subjects) = (escaped(user), subjects.join("; "));
         let message =
@@ -494,6 +505,18 @@ fn shared_users(nodes: &[NodeView]) -> Vec<Finding> {
         cluster_finding(FindingKind::SharedUser, &message, next)
     });
     findings.collect()
+}
+
+fn held_feature_level(nodes: &[NodeView]) -> Option<Finding> {
+    let holders: Vec<&NodeView> =
+        nodes.iter().filter(|node| node.feature_level_held_below().is_some()).collect();
+    let level = holders.iter().map(|node| node.feature_level_supported).min()?;
+    let newest = holders.iter().filter_map(|node| node.feature_level_held_below()).max()?;
+    let holders = named_nodes(&holders.iter().map(|node| node.node_id).collect::<Vec<_>>());
+    let message =
+        format!("the feature level is held at {level} of {newest} by {holders}, so newer features are refused");
+    let next = "to finish the upgrade, remove cluster.feature_level_max there, and restart one node at a time";
+    Some(cluster_finding(FindingKind::FeatureLevelHeld, &message, next))
 }
 
 fn mode_notice(node: &NodeView) -> Option<Finding> {

@@ -81,6 +81,9 @@ pub struct NodeView {
     pub kafka_external_address: Option<String>,
     pub incarnation: String,
     pub feature_level_supported: u32,
+    /// Newest level of its program. A higher one than the above means that the node holds the level back.
+    #[serde(default)]
+    pub feature_level_newest: Option<u32>,
     /// What only half works on the node. These are also among the cluster's problems.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Finding>,
@@ -151,6 +154,7 @@ impl From<v1::NodeStatus> for NodeView {
             kafka_external_address: non_empty(&node.kafka_external_address),
             incarnation: node.incarnation.clone(),
             feature_level_supported: node.feature_level_supported,
+            feature_level_newest: report.map(|report| report.feature_level_newest).filter(|level| *level > 0),
             faults: report
                 .iter()
                 .flat_map(|report| &report.faults)
@@ -161,6 +165,11 @@ impl From<v1::NodeStatus> for NodeView {
 }
 
 impl NodeView {
+    /// Returns the level of the node's program if `cluster.feature_level_max` holds the node below it.
+    pub fn feature_level_held_below(&self) -> Option<u32> {
+        self.feature_level_newest.filter(|newest| *newest > self.feature_level_supported)
+    }
+
     pub fn disk_free_percent(&self) -> Option<u64> {
         let free = self.disk_free_bytes?;
         let total = self.disk_total_bytes.filter(|total| *total > 0)?;

@@ -10,6 +10,7 @@
 //! client's rights. In `activity`, its caller applies them. Nothing is written to disk.
 
 mod activity;
+mod diagnostics;
 mod history;
 mod other_nodes;
 mod queries;
@@ -18,7 +19,7 @@ mod rates;
 mod report;
 mod sampler;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use highwater_broker::Broker;
 use highwater_gateway::Session;
@@ -49,6 +50,8 @@ pub struct Monitor {
     baselines: Mutex<Baselines>,
     /// `None` on a node that takes no samples.
     samples: Mutex<Option<Samples>>,
+    /// Unset while the node starts.
+    diagnostics: OnceLock<Box<diagnostics::Source>>,
 }
 
 #[derive(Default)]
@@ -70,9 +73,18 @@ impl Monitor {
         memory_bytes_max: u64,
         stopping: CancellationToken,
     ) -> Arc<Self> {
-        let (baselines, samples) = (Mutex::new(Baselines::new()), Mutex::default());
-        let monitor =
-            Arc::new(Self { broker, engine, forwarding, connections, memory_bytes_max, baselines, samples });
+        let (baselines, samples, diagnostics) =
+            (Mutex::new(Baselines::new()), Mutex::default(), OnceLock::new());
+        let monitor = Arc::new(Self {
+            broker,
+            engine,
+            forwarding,
+            connections,
+            memory_bytes_max,
+            baselines,
+            samples,
+            diagnostics,
+        });
         tokio::spawn(stopping.run_until_cancelled_owned(rates::run(Arc::clone(&monitor))));
         monitor
     }

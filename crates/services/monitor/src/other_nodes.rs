@@ -45,7 +45,7 @@ impl Monitor {
         parts
     }
 
-    async fn ask<Q, A>(&self, node: NodeId, request: Q, call: Call<Q, A>) -> Result<A, String> {
+    pub(crate) async fn ask<Q, A>(&self, node: NodeId, request: Q, call: Call<Q, A>) -> Result<A, String> {
         let missing = |why: &str| format!("the part of node {node} is missing, because it {why}");
         let pooled =
             self.broker.cluster().reachable_node(node).and_then(|other| self.forwarding.monitor(&other).ok());

@@ -196,15 +196,31 @@ fn add_series(sums: &mut [v1::MetricSeries], part: &[v1::MetricSeries]) {
     let by_id: HashMap<_, _> =
         part.iter().map(|series| ((series.metric, series.name.as_str()), &series.values[..])).collect();
     for sum in sums {
-        let values = by_id.get(&(sum.metric, sum.name.as_str())).copied();
-        add_values(sum.metric(), &mut sum.values, values.unwrap_or_default());
+        if let Some(values) = by_id.get(&(sum.metric, sum.name.as_str())) {
+            add_values(sum.metric(), &mut sum.values, values);
+        }
     }
 }
 
-/// Both series end now, whatever their nodes' clocks say.
+/// Both series end now, whatever their nodes' clocks say. Drops the steps that only one of them has: a node that has
+/// restarted has forgotten its share, and 0 in its place would show a drop that never happened.
 fn add_values(metric: Metric, sum: &mut Vec<f32>, part: &[f32]) {
-    sum.splice(0..0, std::iter::repeat_n(0.0, part.len().saturating_sub(sum.len())));
+    sum.drain(..sum.len().saturating_sub(part.len()));
     for (sum, part) in sum.iter_mut().rev().zip(part.iter().rev()) {
         *sum = combine(metric, *sum, *part);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sum_begins_where_every_node_has_its_share() {
+        let (long, short) = (vec![5.0, 5.0, 5.0], vec![1.0]);
+        for (mut sum, part) in [(long.clone(), short.clone()), (short, long)] {
+            add_values(Metric::ProducedRecords, &mut sum, &part);
+            assert_eq!(sum, [6.0]);
+        }
     }
 }

@@ -216,7 +216,15 @@ impl QueueSession {
         &'a self,
         queue: &'a QueueGrant<to::DeleteTopic>,
     ) -> BoxFuture<'a, Result<(), QueueError>> {
-        Box::pin(async move { self.broker.queues().delete_queue(queue.queue()).await })
+        Box::pin(async move {
+            let deleted = self.broker.queues().delete_queue(queue.queue()).await;
+            deleted.inspect_err(|error| match error {
+                QueueError::Broker(error) => self.log_kept(queue, error),
+                QueueError::Routing(error) => {
+                    self.log_kept(queue, &BrokerError::invalid_request(error.to_string()))
+                }
+            })
+        })
     }
 
     /// Like [`QueueSession::delete`], but can refuse a queue with consumers or messages. Returns how many were waiting.
@@ -238,8 +246,15 @@ impl QueueSession {
                 _ => return self.delete(queue).await.map(|()| backlog.waiting),
             };
             let reason = format!("queue '{}' in vhost '{}' {obstacle}", queue.queue().name, self.host);
-            Err(BrokerError::invalid_request(reason).into())
+            let error = BrokerError::invalid_request(reason);
+            self.log_kept(queue, &error);
+            Err(error.into())
         })
+    }
+
+    fn log_kept(&self, queue: &QueueGrant<to::DeleteTopic>, error: &BrokerError) {
+        let (name, host) = (&queue.queue().name, self.host.as_str());
+        self.rights().log_refusal(&format_args!("delete queue {name:?} in vhost {host:?}"), error);
     }
 
     /// Opens an address for direct replies. Replies need no right, because only those who got the request know the address.

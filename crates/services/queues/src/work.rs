@@ -14,6 +14,7 @@ use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{LeaseAction, LeaseId, LeaseUpdate};
 use highwater_gateway::to;
 use highwater_types::limits::SHARE_LEASE_MS_MAX;
+use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{ErrorCode, Offset};
 
 use crate::calls::broker_error;
@@ -46,7 +47,7 @@ impl WorkQueue {
             queues.broker.cluster().refresh().await?;
         }
         if !queues.broker.groups().supports_leases() {
-            let message = "leases need feature level 19: finish the upgrade of all nodes, or use TakeMessages";
+            let message = format!("leases need feature level 19: use TakeMessages, or {RAISE_FEATURE_LEVEL}");
             return Err(BrokerError::new(ErrorCode::Unsupported, message));
         }
         let topic = grant.topic();

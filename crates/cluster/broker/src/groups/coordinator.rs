@@ -12,6 +12,7 @@ use highwater_node_runtime::cluster::leader_hint;
 use highwater_node_runtime::coordinator_error::explain;
 use highwater_node_runtime::error::{BrokerError, LeaderHint};
 use highwater_types::topic_name::GROUPS_TOPIC;
+use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{ErrorCode, NodeId, PartitionId};
 use tokio::time::timeout;
 
@@ -160,7 +161,7 @@ impl ConsumerGroups {
         let level = image.cluster().map_or(FeatureLevel(0), |cluster| cluster.feature_level);
         if level < FeatureLevel::CONSUMER_GROUPS {
             let message = format!(
-                "consumer groups need feature level {}, and the cluster is at {level}: it rises by itself when every node has a version with groups",
+                "consumer groups need feature level {}, and the cluster is at {level}: {RAISE_FEATURE_LEVEL}",
                 FeatureLevel::CONSUMER_GROUPS
             );
             return Err(BrokerError::new(ErrorCode::Unsupported, message));

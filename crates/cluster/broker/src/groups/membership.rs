@@ -9,6 +9,7 @@ use highwater_consumer_groups::{
 use highwater_controller::FeatureLevel;
 use highwater_node_runtime::error::BrokerError;
 use highwater_types::ErrorCode;
+use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use tokio::time::{sleep, timeout};
 
 use super::ConsumerGroups;
@@ -50,7 +51,7 @@ impl ConsumerGroups {
             return Ok(());
         }
         let message = format!(
-            "a member with a lease needs feature level {}: finish the upgrade of all nodes, or use GroupSession",
+            "a member with a lease needs feature level {}: use GroupSession, or {RAISE_FEATURE_LEVEL}",
             FeatureLevel::LEASES
         );
         Err(BrokerError::new(ErrorCode::Unsupported, message))

@@ -4,6 +4,7 @@ use highwater_controller::FeatureLevel;
 use highwater_node_runtime::error::BrokerError;
 use highwater_node_runtime::request::TopicRef;
 use highwater_partition::CompactionDescription;
+use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{ErrorCode, Offset, PartitionIndex};
 
 use super::Partitions;
@@ -37,7 +38,7 @@ impl Partitions {
 
     fn route_to_cleaner(&self, topic: &TopicRef, index: PartitionIndex) -> Result<Route, BrokerError> {
         if !self.cluster.image().has_level(FeatureLevel::COMPACTION) {
-            let message = "compaction starts once all nodes run a version that has it: upgrade the older nodes";
+            let message = format!("compaction needs a higher feature level: {RAISE_FEATURE_LEVEL}");
             return Err(BrokerError::new(ErrorCode::Unsupported, message));
         }
         self.route(topic, index)

@@ -28,7 +28,8 @@ impl Topics {
             .collect();
         let configs = topic.overrides.clone();
         let changed_defaults = image.changed_defaults(Some(self.cluster.node()), topic);
-        Ok(TopicDescription { summary: summary(topic), partitions, configs, changed_defaults })
+        let queue = image.hosts().queue_of_topic(topic.id).cloned();
+        Ok(TopicDescription { summary: summary(topic), partitions, configs, changed_defaults, queue })
     }
 
     fn describe_partition(

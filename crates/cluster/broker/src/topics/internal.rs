@@ -2,6 +2,7 @@
 
 use highwater_controller::FeatureLevel;
 use highwater_node_runtime::error::BrokerError;
+use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{ErrorCode, TopicId};
 
 use super::{CreateTopic, Topics};
@@ -30,8 +31,7 @@ impl Topics {
         let image = self.cluster.image();
         let level = image.cluster().map_or(FeatureLevel(0), |cluster| cluster.feature_level);
         if level < topic.level {
-            let message =
-                format!("{} yet, because some nodes run an older version; upgrade all nodes", topic.purpose);
+            let message = format!("{} at this feature level: {RAISE_FEATURE_LEVEL}", topic.purpose);
             return Err(BrokerError::new(ErrorCode::Unsupported, message));
         }
         let request = CreateTopic {

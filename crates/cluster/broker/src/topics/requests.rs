@@ -1,12 +1,14 @@
 //! Topic requests and responses. Names, counts and configs are validated by the `controller` and `types`
 //! crates.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_controller::ChangedDefaults;
 use highwater_node_runtime::error::BrokerError;
 use highwater_node_runtime::node_report::ReplicaState;
 use highwater_node_runtime::request::TopicRef;
+use highwater_routing::Queue;
 use highwater_types::{ConfigOverrides, NamePart, NodeId, Offset, PartitionIndex, TopicId};
 
 /// A request to create a topic.
@@ -96,6 +98,8 @@ pub struct TopicDescription {
     pub configs: ConfigOverrides,
     /// Changed defaults that apply to the topic on this node.
     pub changed_defaults: ChangedDefaults,
+    /// The queue whose messages the topic stores.
+    pub queue: Option<Arc<Queue>>,
 }
 
 /// A partition, as known to the responding node.

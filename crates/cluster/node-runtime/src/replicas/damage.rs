@@ -165,6 +165,8 @@ pub struct DamagedPartition {
     pub index: PartitionIndex,
     /// Number of corrupt segments in the replica.
     pub segments: u64,
+    /// Whether the partition has no other replica, from which this one could be repaired.
+    pub is_only_replica: bool,
 }
 
 impl LocalReplicas {
@@ -213,7 +215,8 @@ impl LocalReplicas {
         let damaged = self.damaged_replicas().into_iter().filter_map(|(id, _)| {
             let topic = image.topic(id.topic)?.name.as_str().to_owned();
             let segments = self.group(id).map_or(0, |group| damaged_segments(&group).len() as u64);
-            Some(DamagedPartition { topic, index: id.index, segments })
+            let is_only_replica = image.partition(id)?.holders().count() == 1;
+            Some(DamagedPartition { topic, index: id.index, segments, is_only_replica })
         });
         damaged.collect()
     }

@@ -813,8 +813,25 @@ pub struct WriteMarkersResponse {
     pub unwritten: ::prost::bytes::Bytes,
 }
 /// Requests the identity of a node.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct IdentifyRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IdentifyRequest {
+    /// Set if the metadata leader looks for a member that does not answer.
+    #[prost(message, optional, tag = "1")]
+    pub invitation: ::core::option::Option<Invitation>,
+}
+/// Tells a member that has lost its data where its cluster is. Any other node ignores it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Invitation {
+    /// Id of the member.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// The member's address for clients.
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// The sender's address for clients.
+    #[prost(string, tag = "3")]
+    pub seed: ::prost::alloc::string::String,
+}
 /// Identity of a node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IdentifyResponse {

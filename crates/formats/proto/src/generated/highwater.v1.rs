@@ -1064,6 +1064,12 @@ pub struct TopicDescription {
     /// All configs with their effective values, including defaults, in byte order of their names.
     #[prost(message, repeated, tag = "6")]
     pub configs: ::prost::alloc::vec::Vec<ConfigEntry>,
+    /// The queue whose messages the topic stores. Empty if there is none. Deleting the topic deletes that queue.
+    #[prost(string, tag = "7")]
+    pub queue: ::prost::alloc::string::String,
+    /// The virtual host of that queue. Empty for "/".
+    #[prost(string, tag = "8")]
+    pub queue_virtual_host: ::prost::alloc::string::String,
 }
 /// A partition.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1605,6 +1611,9 @@ pub struct PartitionProblem {
     /// Whether the replicas that are left are no majority, but RecoverPartition can continue from one of them.
     #[prost(bool, tag = "8")]
     pub has_survivor: bool,
+    /// Whether the partition has a single replica, so that no other can repair it.
+    #[prost(bool, tag = "9")]
+    pub has_one_replica: bool,
 }
 /// Mode and state of a node.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1722,6 +1731,10 @@ pub struct NodeReport {
     /// Some of the users as whom certificates with different subjects have logged in on the node.
     #[prost(message, repeated, tag = "16")]
     pub shared_users: ::prost::alloc::vec::Vec<SharedUser>,
+    /// Newest feature level of the node's program. If it is above the node's "feature_level_supported", the setting
+    /// "cluster.feature_level_max" holds the level back. 0 before version 0.6.0.
+    #[prost(uint32, tag = "17")]
+    pub feature_level_newest: u32,
 }
 /// A user that several subjects are mapped to, because they have the same common name.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11870,7 +11883,7 @@ pub struct MetricSeries {
     /// The topic, group or queue. Empty for the cluster.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// One for each step up to the last. They begin later if the nodes have not run for the whole period.
+    /// One for each step up to the last. They begin later if any node has not run for the whole period.
     #[prost(float, repeated, tag = "3")]
     pub values: ::prost::alloc::vec::Vec<f32>,
 }
@@ -11954,6 +11967,29 @@ pub struct OpenConnection {
     /// Virtual host of an AMQP connection. Empty for other protocols.
     #[prost(string, tag = "8")]
     pub virtual_host: ::prost::alloc::string::String,
+}
+/// Selects a node.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetNodeDiagnosticsRequest {
+    /// Id of the node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+}
+/// What a node says about itself.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetNodeDiagnosticsResponse {
+    /// The settings with which the node was started, as `highwater serve --check` shows them.
+    #[prost(map = "string, string", tag = "1")]
+    pub settings: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The node's metrics, in the text format of Prometheus.
+    #[prost(string, tag = "2")]
+    pub metrics: ::prost::alloc::string::String,
+    /// The newest warnings and errors of the node's log, oldest first.
+    #[prost(string, repeated, tag = "3")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What a series measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -12216,6 +12252,34 @@ pub mod monitor_service_client {
                 );
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Returns a node's settings, metrics and recent problems, for a report of a fault. They contain no secrets and no
+        /// records. Needs the rights to describe the cluster and its settings.
+        pub async fn get_node_diagnostics(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetNodeDiagnosticsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetNodeDiagnosticsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.MonitorService/GetNodeDiagnostics",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.MonitorService", "GetNodeDiagnostics"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
     }
 }
 /// Generated server implementations.
@@ -12253,6 +12317,15 @@ pub mod monitor_service_server {
             request: tonic::Request<super::ListConnectionsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListConnectionsResponse>,
+            tonic::Status,
+        >;
+        /// Returns a node's settings, metrics and recent problems, for a report of a fault. They contain no secrets and no
+        /// records. Needs the rights to describe the cluster and its settings.
+        async fn get_node_diagnostics(
+            &self,
+            request: tonic::Request<super::GetNodeDiagnosticsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetNodeDiagnosticsResponse>,
             tonic::Status,
         >;
     }
@@ -12456,6 +12529,52 @@ pub mod monitor_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListConnectionsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.MonitorService/GetNodeDiagnostics" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetNodeDiagnosticsSvc<T: MonitorService>(pub Arc<T>);
+                    impl<
+                        T: MonitorService,
+                    > tonic::server::UnaryService<super::GetNodeDiagnosticsRequest>
+                    for GetNodeDiagnosticsSvc<T> {
+                        type Response = super::GetNodeDiagnosticsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetNodeDiagnosticsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MonitorService>::get_node_diagnostics(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetNodeDiagnosticsSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -13508,7 +13627,7 @@ pub mod multiplex_service_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
-    /// they cost the client and the node much less CPU time than by themselves. Since version 0.6.
+    /// they cost the client and the node less CPU time than by themselves. Since version 0.6.
     #[derive(Debug, Clone)]
     pub struct MultiplexServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -13652,7 +13771,7 @@ pub mod multiplex_service_server {
         ) -> std::result::Result<tonic::Response<Self::MultiplexStream>, tonic::Status>;
     }
     /// For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
-    /// they cost the client and the node much less CPU time than by themselves. Since version 0.6.
+    /// they cost the client and the node less CPU time than by themselves. Since version 0.6.
     #[derive(Debug)]
     pub struct MultiplexServiceServer<T> {
         inner: Arc<T>,

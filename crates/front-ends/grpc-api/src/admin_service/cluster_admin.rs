@@ -57,6 +57,7 @@ fn problems(problems: Vec<PartitionProblem>) -> v1::PartitionProblems {
         reason: problem.reason,
         is_lost: problem.is_lost,
         has_survivor: problem.has_survivor,
+        has_one_replica: problem.has_one_replica,
     });
     v1::PartitionProblems { count: total, partitions: partitions.collect() }
 }

@@ -17,6 +17,20 @@ pub trait Action: Copy {
     const KIND: ResourceKind;
     /// The permission that allows it on a queue or an exchange instead. `None` if access to the host is enough.
     const PERMISSION: Option<HostRight>;
+    /// What the audit log calls the action, if the name of its operation would mislead.
+    const LOGGED_AS: Option<&'static str>;
+}
+
+macro_rules! logged_as {
+    (DeleteRecords) => {
+        Some("delete records of")
+    };
+    (DeleteOffsets) => {
+        Some("delete offsets of")
+    };
+    ($other:ident) => {
+        None
+    };
 }
 
 macro_rules! permission {
@@ -57,6 +71,7 @@ macro_rules! actions {
             const OPERATION: Operation = Operation::$operation;
             const KIND: ResourceKind = ResourceKind::$kind;
             const PERMISSION: Option<HostRight> = permission!($action);
+            const LOGGED_AS: Option<&'static str> = logged_as!($action);
         })*
     };
 }
@@ -132,8 +147,17 @@ impl Rights {
     ///
     /// # Errors
     /// Returns `ACCESS_DENIED` with the operation and the resource, or the error of [`Rights::check_login`].
-    pub fn require<A: Action>(&self, _: A, name: &str) -> Result<(), BrokerError> {
-        self.check(A::OPERATION, A::KIND, name)
+    pub fn require<A: Action>(&self, action: A, name: &str) -> Result<(), BrokerError> {
+        self.check(action, name)?;
+        match A::KIND {
+            _ if !A::OPERATION.is_administrative() => {}
+            ResourceKind::Cluster => self.log_change(&name),
+            kind => {
+                let verb = A::LOGGED_AS.unwrap_or(A::OPERATION.name());
+                self.log_change(&format_args!("{verb} {}", Resource { kind, name }));
+            }
+        }
+        Ok(())
     }
 
     /// Like [`Rights::require`], but the error contains `shown` instead of the name, which could show the client that
@@ -185,7 +209,9 @@ impl Rights {
             || (operation == Operation::Create && self.has_cluster_right(operation))
     }
 
-    fn check(&self, operation: Operation, kind: ResourceKind, name: &str) -> Result<(), BrokerError> {
+    /// Like [`Rights::require`], but logs only a denial.
+    pub(crate) fn check<A: Action>(&self, _: A, name: &str) -> Result<(), BrokerError> {
+        let (operation, kind) = (A::OPERATION, A::KIND);
         let resource = resource(kind, name);
         if !self.permits(operation, resource) {
             let resource = Resource {
@@ -197,14 +223,6 @@ impl Rights {
                 Operation::Describe => self.denied(kind, &resource),
                 _ => self.denied(kind, &format_args!("{operation} {resource}")),
             });
-        }
-        match kind {
-            _ if !operation.is_administrative() => {}
-            ResourceKind::Cluster => self.log_change(&name),
-            ResourceKind::Topic
-            | ResourceKind::Group
-            | ResourceKind::TransactionalId
-            | ResourceKind::Subject => self.log_change(&format_args!("{operation} {resource}")),
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ use highwater_access::{
 };
 use highwater_broker::{AccessRecords, Broker, BrokerError};
 use highwater_types::dynamic_settings::SUPER_USERS;
-use highwater_types::wording::name_list;
+use highwater_types::wording::{escaped, name_list};
 use highwater_types::{ErrorCode, TimestampMs};
 use parking_lot::{Mutex, RwLock};
 
@@ -311,13 +311,24 @@ impl Rights {
     /// Logs a change that the client is about to make. Without logins there is no user to hold responsible, and
     /// nothing is logged.
     pub fn log_change(&self, change: &dyn fmt::Display) {
-        let Some(limited) = &self.0 else { return };
-        if limited.is_forwarded || limited.is_anonymous() {
-            return;
+        if let Some((user, host, is_local)) = self.audited_client() {
+            tracing::info!(target: AUDIT, user, ?host, is_local, change = %escaped(&change.to_string()), "administrative request");
         }
-        let (user, host) = (self.user().unwrap_or_default(), self.host());
-        let is_local = limited.principal == Principal::LocalAdministrator;
-        tracing::info!(target: AUDIT, user, ?host, is_local, %change, "administrative request");
+    }
+
+    /// Logs that a change was not made, although the client had the right to it. Logs nothing if the outcome is unknown.
+    pub fn log_refusal(&self, change: &dyn fmt::Display, error: &BrokerError) {
+        if let Some((user, host, is_local)) = self.audited_client().filter(|_| error.code != ErrorCode::Timeout)
+        {
+            let (change, reason) = (change.to_string(), error.message.as_str());
+            tracing::info!(target: AUDIT, user, ?host, is_local, refused = %escaped(&change), reason, "request refused");
+        }
+    }
+
+    /// Returns the user, its address, and whether it uses the Unix socket.
+    fn audited_client(&self) -> Option<(&str, Option<IpAddr>, bool)> {
+        let limited = self.0.as_ref().filter(|limited| !limited.is_forwarded && !limited.is_anonymous())?;
+        Some((self.user().unwrap_or_default(), self.host(), limited.principal == Principal::LocalAdministrator))
     }
 
     /// Warns if the client adds deny rules that this node does not apply. They are stored for when logins are required.

@@ -18,6 +18,7 @@ mod watch;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use highwater_access::Resource;
 use highwater_broker::{BrokerError, LeaderHint};
 use highwater_consumer_groups::GroupName;
 use highwater_proto::v1;
@@ -82,14 +83,20 @@ impl Session {
         Box::pin(async move {
             request.authorize(self)?;
             let group = convert::group(&request.group)?;
-            if let Some(coordinator) = self.remote_coordinator(&group).await? {
-                let call = |mut client: Client, request| async move { client.delete_group(request).await };
-                return self
-                    .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
-                    .await;
-            }
-            self.broker.groups().delete(group).await?;
-            Ok(v1::DeleteGroupResponse {})
+            let name = request.group.clone();
+            let deleted = match self.remote_coordinator(&group).await? {
+                Some(coordinator) => {
+                    let call = |mut client: Client, request| async move { client.delete_group(request).await };
+                    self.forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
+                        .await
+                }
+                None => self.broker.groups().delete(group).await.map(|()| v1::DeleteGroupResponse {}),
+            };
+            deleted.inspect_err(|error| self.log_kept_group(&name, error))
         })
+    }
+
+    pub(crate) fn log_kept_group(&self, name: &str, error: &BrokerError) {
+        self.rights.log_refusal(&format_args!("delete {}", Resource::group(name)), error);
     }
 }

@@ -16,6 +16,7 @@ use highwater_access::Transfer;
 use highwater_broker::{BrokerError, TopicRef, WriteTarget};
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
+use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use prost::Message as _;
 use tokio::time::timeout;
 
@@ -153,8 +154,7 @@ pub fn is_token(text: &str) -> bool {
 }
 
 fn require_conditions(target: &WriteTarget) -> Result<(), BrokerError> {
-    let message =
-        "tokens and expected offsets work once all nodes run a version that has them: finish the upgrade";
+    let message = format!("tokens and expected offsets need a higher feature level: {RAISE_FEATURE_LEVEL}");
     if target.has_conditions() { Ok(()) } else { Err(BrokerError::new(ErrorCode::Unsupported, message)) }
 }
 

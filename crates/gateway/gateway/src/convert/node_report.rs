@@ -87,6 +87,7 @@ pub fn report(report: &NodeReport) -> v1::NodeReport {
         disk_free_bytes: report.disk_free_bytes,
         data_bytes: report.data_bytes,
         set_aside_bytes: report.set_aside_bytes,
+        feature_level_newest: report.feature_level_newest,
         stop_phase: match report.stop_phase {
             None => v1::StopPhase::Unspecified,
             Some(StopPhase::Waiting) => v1::StopPhase::Waiting,
@@ -201,6 +202,7 @@ pub fn node_report(message: internal::ReportNodeResponse) -> NodeReport {
         disk_free_bytes: told.disk_free_bytes,
         data_bytes: told.data_bytes,
         set_aside_bytes: told.set_aside_bytes,
+        feature_level_newest: told.feature_level_newest,
         replicas: told.replicas,
         read_only: Some(told.read_only_reason).filter(|reason| !reason.is_empty()),
         shared_users: told

@@ -10,7 +10,10 @@ use super::node_report::replica;
 
 pub(crate) fn description(topic: TopicDescription) -> v1::TopicDescription {
     let configs = TopicConfig::describe(&topic.configs, &topic.changed_defaults.effective());
+    let host = topic.queue.as_ref().map(|queue| &queue.host).filter(|host| !host.is_default());
     v1::TopicDescription {
+        queue: topic.queue.as_ref().map(|queue| queue.name.to_string()).unwrap_or_default(),
+        queue_virtual_host: host.map(ToString::to_string).unwrap_or_default(),
         name: topic.summary.name,
         topic_id: topic.summary.id.to_string(),
         replication_factor: topic.summary.replication_factor,

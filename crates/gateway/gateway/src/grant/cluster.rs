@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
 use highwater_access::{
     AccessRule, Mechanism, Quota, QuotaEntity, ScramCredential, SubjectMapping, check_administrators,
 };
@@ -17,6 +16,7 @@ use highwater_types::topic_config::ConfigEntry;
 use highwater_types::{ErrorCode, Incarnation, NodeId, Offset, PartitionIndex, TimestampMs, TopicName};
 use tokio::task::spawn_blocking;
 
+use super::Outcome;
 use crate::access::RANDOM_BYTES;
 use crate::delegate::delegate;
 use crate::{Grant, to};
@@ -59,18 +59,38 @@ impl<'a> Grant<'a, to::AlterCluster> {
     delegate! { cluster: Cluster =>
         fn access() -> Arc<AccessRecords>;
         async fn advertise_kafka_external(address: String) -> Result<u64, BrokerError>;
-        async fn set_user(name: &'a str, credentials: Vec<ScramCredential>) -> Result<u64, BrokerError>;
-        async fn change_quota(entity: QuotaEntity, change: Quota, validate_only: bool) -> Result<u64, BrokerError>;
-        async fn revoke_certificates(user: &'a str, issued_before: TimestampMs) -> Result<u64, BrokerError>;
+    }
+
+    /// See [`highwater_broker::Cluster::set_user`].
+    pub fn set_user(&self, name: &'a str, credentials: Vec<ScramCredential>) -> Outcome<'a, u64> {
+        let verb = if credentials.is_empty() { "delete" } else { "set" };
+        self.session.rights.log_change(&format_args!("{verb} the password of {name}"));
+        Box::pin(self.broker().cluster().set_user(name, credentials))
+    }
+
+    /// See [`highwater_broker::Cluster::change_quota`].
+    pub fn change_quota(&self, entity: QuotaEntity, change: Quota, validate_only: bool) -> Outcome<'a, u64> {
+        let cluster = self.broker().cluster();
+        let old = cluster.access().quotas.get(&entity).copied().unwrap_or_default();
+        let new = old.changed(change);
+        if !validate_only && new != old {
+            self.session.rights.log_change(&format_args!("set the quota of {entity} to {new}"));
+        }
+        Box::pin(cluster.change_quota(entity, change, validate_only))
+    }
+
+    /// See [`highwater_broker::Cluster::revoke_certificates`].
+    pub fn revoke_certificates(&self, user: &'a str, issued_before: TimestampMs) -> Outcome<'a, u64> {
+        self.session.rights.log_change(&format_args!("revoke the certificates of {user}"));
+        Box::pin(self.broker().cluster().revoke_certificates(user, issued_before))
     }
 
     /// See [`highwater_broker::Cluster::change_access_rules`].
-    pub fn change_access_rules(
-        &self,
-        add: Vec<AccessRule>,
-        remove: Vec<AccessRule>,
-    ) -> BoxFuture<'a, Result<u64, BrokerError>> {
-        self.session.rights.warn_of_ignored_denials(&add);
+    pub fn change_access_rules(&self, add: Vec<AccessRule>, remove: Vec<AccessRule>) -> Outcome<'a, u64> {
+        let rights = &self.session.rights;
+        rights.warn_of_ignored_denials(&add);
+        add.iter().for_each(|rule| rights.log_change(&format_args!("add the rule: {rule}")));
+        remove.iter().for_each(|rule| rights.log_change(&format_args!("remove the rule: {rule}")));
         Box::pin(self.broker().cluster().change_access_rules(add, remove))
     }
 
@@ -147,7 +167,7 @@ impl<'a> Grant<'a, to::AlterClusterSettings> {
         scope: SettingsScope,
         changes: SettingChanges,
         validate_only: bool,
-    ) -> BoxFuture<'a, Result<u64, BrokerError>> {
+    ) -> Outcome<'a, u64> {
         let (rights, cluster) = (self.session.rights().clone(), self.broker().cluster());
         Box::pin(async move {
             if changes.set.keys().chain(&changes.reset).any(|name| IDENTITY_SETTINGS.contains(&name.as_str())) {
@@ -157,6 +177,13 @@ impl<'a> Grant<'a, to::AlterClusterSettings> {
                 check_identity_setting(name, value).map_err(|reason| {
                     BrokerError::new(ErrorCode::InvalidConfig, format!("{name}: {reason}"))
                 })?;
+            }
+            if !validate_only {
+                changes
+                    .set
+                    .iter()
+                    .for_each(|(name, value)| rights.log_change(&format_args!("set {name}={value}")));
+                changes.reset.iter().for_each(|name| rights.log_change(&format_args!("reset {name}")));
             }
             cluster.alter_settings(scope, changes, validate_only).await
         })

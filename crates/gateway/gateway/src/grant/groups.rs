@@ -4,7 +4,6 @@
 
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
 use highwater_broker::{
     BrokerError, CommitOffsets, ConsumerGroups, FetchedOffset, GroupDescription, Heartbeat, LeaderHint,
     OffsetReader, PartitionRef, SettingChanges, SettingsScope, ShareGroupDescription, TopicRef,
@@ -16,12 +15,12 @@ use highwater_consumer_groups::{Epoch, GroupName, JoinRequest, LeaveRequest, Mem
 use highwater_proto::v1;
 use highwater_types::{ConfigOverrides, NodeId, Offset, TopicId};
 
+use super::Outcome;
 use crate::convert::broker_error::from_detail;
 use crate::convert::check_partition_count;
 use crate::denials::Denials;
 use crate::{Grant, to};
 
-type Outcome<'a, T> = BoxFuture<'a, Result<T, BrokerError>>;
 /// One result for each partition or member of a request, in order.
 type Results<T = ()> = Vec<Result<T, BrokerError>>;
 
@@ -232,7 +231,10 @@ impl Grant<'_, to::DescribeGroup> {
 impl Grant<'_, to::DeleteGroup> {
     /// See [`ConsumerGroups::delete`].
     pub fn delete(&self) -> Outcome<'_, ()> {
-        Box::pin(async { self.broker().groups().delete(self.group()?).await })
+        Box::pin(async {
+            let deleted = self.broker().groups().delete(self.group()?).await;
+            deleted.inspect_err(|error| self.session.log_kept_group(&self.name, error))
+        })
     }
 }
 

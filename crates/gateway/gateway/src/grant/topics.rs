@@ -1,16 +1,15 @@
 //! What the grants for a topic allow. The broker finds a topic by its name, so an id cannot lead to another topic.
 
-use futures_util::future::BoxFuture;
+use highwater_access::Resource;
 use highwater_broker::{
     ActiveProducer, AddPartitions, AddedPartitions, AlterTopic, BrokerError, ChangedDefaults, CreateTopic,
     CreatedTopic, DeleteRecords, ListedOffsets, OffsetLookup, TopicDescription, TopicRef, Topics,
 };
-use highwater_types::{LeaderEpoch, Offset, PartitionIndex, TopicConfig, TopicId};
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicConfig, TopicId};
 
+use super::Outcome;
 use crate::delegate::delegate;
 use crate::{Grant, to};
-
-type Outcome<'a, T> = BoxFuture<'a, Result<T, BrokerError>>;
 
 impl<A> Grant<'_, A> {
     fn topic(&self, id: Option<TopicId>) -> TopicRef {
@@ -123,7 +122,23 @@ impl Grant<'_, to::DeleteTopic> {
 
     /// Deletes the topic, unless it has another id than the given one. Returns the metadata version that reflects it.
     pub fn delete(&self, id: Option<TopicId>) -> Outcome<'_, u64> {
-        Box::pin(async move { self.broker().topics().delete(&self.topic(id)).await })
+        Box::pin(async move {
+            let (topics, topic, rights) = (self.broker().topics(), self.topic(id), &self.session.rights);
+            let change = format!("delete {}", Resource::topic(&topic.name));
+            // A deletion is logged before it happens, so that a crash cannot hide it. One that is going to be refused
+            // is not, so that it cannot be blamed for the deletion by another user.
+            let is_expected = topics.check_deletion(&topic).is_ok();
+            if is_expected {
+                rights.log_change(&change);
+            }
+            let deleted = topics.delete(&topic).await;
+            match &deleted {
+                Err(error) if error.code != ErrorCode::Timeout => rights.log_refusal(&change, error),
+                _ if !is_expected => rights.log_change(&change),
+                _ => {}
+            }
+            deleted
+        })
     }
 
     /// Brings the deleted topic back, if the sender may also create it. Returns its id and the metadata version.
@@ -136,8 +151,13 @@ impl Grant<'_, to::DeleteTopic> {
             // Under another name, other rules decide who reads the records.
             self.session.rights.require(to::Consume, &self.name)?;
         }
-        let name = new_name.unwrap_or_else(|| self.name.clone());
-        self.session.rights.require(to::CreateTopic, &name)?;
-        self.broker().topics().undelete(&self.topic(id), name).await
+        let renamed =
+            new_name.as_ref().map(|name| format!(" as {}", Resource::topic(name))).unwrap_or_default();
+        let (name, rights) = (new_name.unwrap_or_else(|| self.name.clone()), &self.session.rights);
+        rights.check(to::CreateTopic, &name)?;
+        let change = format!("undelete {}{renamed}", Resource::topic(&self.name));
+        rights.log_change(&change);
+        let undeleted = self.broker().topics().undelete(&self.topic(id), name).await;
+        undeleted.inspect_err(|error| rights.log_refusal(&change, error))
     }
 }

@@ -9,6 +9,7 @@ use highwater_proto::v1;
 use highwater_routing::DEFAULT_EXCHANGE;
 use highwater_types::ErrorCode;
 use highwater_types::limits::{AMQP_MESSAGE_BYTES_MAX, DELAY_MS_MAX, PRODUCE_TIMEOUT_MS_DEFAULT};
+use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use tokio::time::timeout;
 
 use super::{broker_error, full_queue};
@@ -74,7 +75,7 @@ impl QueueSession {
             // The client may have its token from a node that knows more.
             let _ = timeout(REFRESH_TIMEOUT, self.broker.cluster().refresh()).await;
         }
-        let message = "tokens for queues work once all nodes run a version that has them: finish the upgrade";
+        let message = format!("tokens for queues need a higher feature level: {RAISE_FEATURE_LEVEL}");
         if has_writers() { Ok(()) } else { Err(BrokerError::new(ErrorCode::Unsupported, message)) }
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use highwater_cli::output::{Cell, Screen, Table, Tone, bytes, span};
+use highwater_diagnosis::DAMAGED_AT_START;
 use highwater_diagnosis::{MetadataRole, NodeMode, NodeView};
 
 /// Returns the node's state in one or two words.
@@ -61,7 +62,10 @@ pub(crate) fn render_node(node: &NodeView, screen: &Screen) -> String {
     if let Some(version) = &node.server_version {
         fact("version", format!("{version}, up for {}", uptime(node)));
     }
-    fact("feature level", format!("up to {}", node.feature_level_supported));
+    let held = node
+        .feature_level_held_below()
+        .map(|newest| format!(", held below {newest} by cluster.feature_level_max"));
+    fact("feature level", format!("up to {}{}", node.feature_level_supported, held.unwrap_or_default()));
     fact("rack", node.rack.clone().unwrap_or_else(|| "none".to_owned()));
     fact("address", format!("{}, for nodes {}", node.address, node.peer_address));
     fact("incarnation", node.incarnation.clone());
@@ -79,7 +83,38 @@ pub(crate) fn render_node(node: &NodeView, screen: &Screen) -> String {
         bad("quarantined", count.to_string());
     }
     let line = |(name, cell): (&str, Cell)| format!("{name:<13}  {}\n", cell.paint(screen));
-    facts.into_iter().map(line).collect()
+    let ways = ways_back(node).into_iter().map(|way| screen.wrap(&way, 2));
+    let ways: String = ways.collect();
+    facts.into_iter().map(line).chain((!ways.is_empty()).then(|| format!("\nwhat to do:\n{ways}"))).collect()
+}
+
+/// Lists the alternatives for which the status has no room.
+fn ways_back(node: &NodeView) -> Vec<String> {
+    let id = node.node_id;
+    let is_damaged = node.error.as_deref().is_some_and(|error| error.starts_with(DAMAGED_AT_START));
+    if is_damaged || node.read_only_reason.is_some() {
+        let usual = match node.only_replicas {
+            0 => "keep it running: it recovers once the other nodes are up and have all its data",
+            _ => {
+                "copy what can still be read from the topics with only this replica, and delete them: it then recovers"
+            }
+        };
+        let snapshots = "if all disks came back from snapshots, stop all nodes and run `highwater recover --snapshot` on each";
+        let alone =
+            "if there are no other nodes, check its data with `highwater inspect`, and restore a backup";
+        return [usual, snapshots, alone].map(str::to_owned).into();
+    }
+    if node.is_reachable {
+        return Vec::new();
+    }
+    vec![
+        "if it is running, check the network, its certificate and its cluster.seeds".to_owned(),
+        "if its disk is lost, start it with an empty one".to_owned(),
+        format!(
+            "if its machine is lost, write a file for another with `highwater cluster prepare --move {id} HOST`"
+        ),
+        format!("to do without it, run `highwater node drain {id}`, then `highwater node remove {id}`"),
+    ]
 }
 
 pub(crate) fn node_table(nodes: &[NodeView]) -> Table {

@@ -23,6 +23,8 @@ pub struct HostPermissions<'a> {
     host: &'a HostName,
     records: Arc<AccessRecords>,
     account: Arc<Account>,
+    /// As for [`Rights`], nothing restricts a listed administrator.
+    is_administrator: bool,
 }
 
 /// What the patterns have said about names, so that no pattern runs for each message.
@@ -40,8 +42,10 @@ impl Rights {
         let (limited, user) = (self.0.as_deref()?, self.requester()?);
         let records = limited.records();
         let account = Arc::clone(records.accounts.get(user.name).filter(|_| limited.is_valid(&records))?);
-        let found = HostPermissions { limited, user, host, records, account };
-        (found.has_all() || found.account.permissions.contains_key(host)).then_some(found)
+        // The list never names an account, whose messages would otherwise each read it.
+        let is_administrator = !limited.is_account && limited.is_administrator();
+        let found = HostPermissions { limited, user, host, records, account, is_administrator };
+        (found.is_importing() || found.account.permissions.contains_key(host)).then_some(found)
     }
 
     /// Returns whether a rule denies the client an operation on a topic. No permission or tag overrides that.
@@ -99,19 +103,26 @@ impl HostPermissions<'_> {
 
     /// Like [`Rights::is_denied`], without another look at the metadata.
     pub fn is_denied(&self, operation: Operation, topic: &str) -> bool {
-        self.records.rules.denies(self.user.clone(), self.limited.host, operation, Resource::topic(topic))
-            && !self.limited.is_administrator()
+        !self.is_administrator
+            && self.records.rules.denies(
+                self.user.clone(),
+                self.limited.host,
+                operation,
+                Resource::topic(topic),
+            )
     }
 
     /// Returns whether a rule denies the client anything on any topic.
     pub fn has_denials(&self) -> bool {
-        self.records
-            .rules
-            .below(self.user.clone(), self.limited.host, "")
-            .any(|rule| rule.permission == Permission::Deny)
+        let mut rules = self.records.rules.below(self.user.clone(), self.limited.host, "");
+        !self.is_administrator && rules.any(|rule| rule.permission == Permission::Deny)
     }
 
     fn has_all(&self) -> bool {
+        self.is_administrator || self.is_importing()
+    }
+
+    fn is_importing(&self) -> bool {
         self.limited.is_importing && self.account.has_role(Role::Administrator)
     }
 }

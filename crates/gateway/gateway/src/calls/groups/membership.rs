@@ -115,9 +115,7 @@ impl Session {
     ) -> BoxFuture<'_, Result<v1::RemoveGroupMemberResponse, BrokerError>> {
         Box::pin(async move {
             // The usual check would write to the audit log that the group is deleted.
-            if !self.rights.may(to::DeleteGroup, &request.group) {
-                self.rights.require(to::DeleteGroup, &request.group)?;
-            }
+            self.rights.check(to::DeleteGroup, &request.group)?;
             let (group, member) = (convert::group(&request.group)?, convert::member(&request.member)?);
             self.rights
                 .log_change(&format_args!("remove member {:?} of group {:?}", request.member, request.group));
