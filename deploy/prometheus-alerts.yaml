@@ -1,8 +1,40 @@
 # Alerts for a Highwater cluster. Add the path of this file to `rule_files` in prometheus.yml. The alerts
 # assume that a job called highwater scrapes the nodes. docs/monitoring.md explains the metrics.
+#
+# Several clusters can share this file. Their id tells them apart, and so do the labels `namespace` and `cluster`.
 groups:
   - name: highwater
     rules:
+      # While a node older than 0.6.0 has the same labels, the id is left out. It would split a cluster during its upgrade.
+      - record: instance:highwater_cluster_info:max
+        expr: max by (job, namespace, cluster, instance, cluster_id) (highwater_cluster_info unless on (job, namespace, cluster) (highwater_controller unless on (job, namespace, cluster, instance) highwater_cluster_info))
+
+      # Each of these adds the id to a metric where it is known, and combines the nodes of a cluster.
+      - record: cluster:highwater_cluster_partitions_without_leader:min
+        expr: min by (job, namespace, cluster, cluster_id) (highwater_cluster_partitions_without_leader * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_cluster_partitions_without_leader)
+      - record: cluster:highwater_controller:sum
+        expr: sum by (job, namespace, cluster, cluster_id) (highwater_controller * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_controller)
+      - record: cluster:highwater_cluster_nodes:max
+        expr: max by (job, namespace, cluster, cluster_id) (highwater_cluster_nodes * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_cluster_nodes)
+      - record: cluster:highwater_cluster_reachable_nodes:max
+        expr: max by (job, namespace, cluster, cluster_id) (highwater_cluster_reachable_nodes * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_cluster_reachable_nodes)
+      - record: cluster:highwater_under_replicated_partitions:sum
+        expr: sum by (job, namespace, cluster, cluster_id) (highwater_under_replicated_partitions * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_under_replicated_partitions)
+      - record: cluster:highwater_transaction_age_seconds:max
+        expr: max by (job, namespace, cluster, cluster_id) (highwater_transaction_age_seconds * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_transaction_age_seconds)
+      - record: cluster:highwater_group_topic_lag_records:sum
+        expr: sum by (job, namespace, cluster, cluster_id, group, topic) (highwater_group_topic_lag_records * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_group_topic_lag_records)
+      - record: cluster:highwater_queue_waiting_messages:sum
+        expr: sum by (job, namespace, cluster, cluster_id, vhost, queue) (highwater_queue_waiting_messages * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_queue_waiting_messages)
+      - record: cluster:highwater_queue_consumers:sum
+        expr: sum by (job, namespace, cluster, cluster_id, vhost, queue) (highwater_queue_consumers * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_queue_consumers)
+      - record: cluster:highwater_queue_blocked_messages:min
+        expr: min by (job, namespace, cluster, cluster_id, vhost, queue) (highwater_queue_blocked_messages * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_queue_blocked_messages)
+      - record: cluster:highwater_queue_stranded_messages:max
+        expr: max by (job, namespace, cluster, cluster_id, vhost, queue) (highwater_queue_stranded_messages * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_queue_stranded_messages)
+      - record: cluster:highwater_queue_oldest_message_seconds:max
+        expr: max by (job, namespace, cluster, cluster_id, vhost, queue) (highwater_queue_oldest_message_seconds * on (job, namespace, cluster, instance) group_left (cluster_id) instance:highwater_cluster_info:max or on (job, namespace, cluster, instance) highwater_queue_oldest_message_seconds)
+
       - alert: HighwaterNodeDown
         expr: up{job="highwater"} == 0
         for: 1m
@@ -10,6 +42,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not responding"
           description: "Check the node's log for the reason. Exit code 74 means a disk error, 77 that the node was removed from its cluster."
+
+      # In Kubernetes, a pod that is gone is no target any more, so it is never down.
+      - alert: HighwaterNodesUnreachable
+        expr: cluster:highwater_cluster_nodes:max - cluster:highwater_cluster_reachable_nodes:max > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} members of the cluster do not answer the others"
+          description: "`highwater cluster status` names them. Start them again, or remove them."
 
       - alert: HighwaterNodeNotReady
         expr: highwater_ready == 0
@@ -20,7 +61,7 @@ groups:
           description: "The response of its /readyz endpoint explains why and what to do."
 
       - alert: HighwaterPartitionsWithoutLeader
-        expr: min(highwater_cluster_partitions_without_leader) > 0
+        expr: cluster:highwater_cluster_partitions_without_leader:min > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -28,7 +69,7 @@ groups:
           description: "`highwater cluster status` lists them and the nodes that are down. Start those nodes."
 
       - alert: HighwaterNoController
-        expr: sum(highwater_controller) < 1
+        expr: cluster:highwater_controller:sum < 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -36,7 +77,7 @@ groups:
           description: "A majority of the metadata's voters is unreachable. `highwater cluster status` lists them."
 
       - alert: HighwaterUnderReplicated
-        expr: sum(highwater_under_replicated_partitions) > 0
+        expr: cluster:highwater_under_replicated_partitions:sum > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -50,6 +91,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} corrupt replicas that are out of service"
           description: "`highwater cluster status` lists them. Check the node's disk before you put them back into service."
+
+      - alert: HighwaterRecordsLost
+        expr: highwater_quarantined_only_replicas > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has damaged records in {{ $value }} partitions that have no other replica"
+          description: "`highwater cluster status` lists them. Restore their topics from a backup, and check the node's disk."
 
       - alert: HighwaterRepairFails
         expr: highwater_quarantined_segments > 0
@@ -76,7 +124,7 @@ groups:
           description: "A node with a full disk rejects records. Shorten the retention of large topics, or move partitions to other nodes."
 
       - alert: HighwaterSlowDisk
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(highwater_journal_sync_duration_seconds_bucket[5m]))) > 0.25
+        expr: histogram_quantile(0.99, sum by (job, namespace, cluster, instance, le) (rate(highwater_journal_sync_duration_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -132,7 +180,7 @@ groups:
           description: "The node's log names frozen clients. Give the node more memory, or let clients use smaller requests."
 
       - alert: HighwaterWorkersStall
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(highwater_worker_delay_seconds_bucket[5m]))) > 0.25
+        expr: histogram_quantile(0.99, sum by (job, namespace, cluster, instance, le) (rate(highwater_worker_delay_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -140,7 +188,7 @@ groups:
           description: "Every request waits as long. Check whether the node lacks CPU time, is throttled by its cgroup, or swaps."
 
       - alert: HighwaterProduceFails
-        expr: sum by (instance, code) (rate(highwater_produce_failures_total{code=~"INTERNAL|NO_SPACE|QUARANTINED|THROTTLED|TIMEOUT"}[5m])) > 0.1
+        expr: sum by (job, namespace, cluster, instance, code) (rate(highwater_produce_failures_total{code=~"INTERNAL|NO_SPACE|QUARANTINED|THROTTLED|TIMEOUT"}[5m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -156,7 +204,7 @@ groups:
           description: "Nodes lose contact with each other. Check the network between them, and whether they get enough CPU time."
 
       - alert: HighwaterGroupFallsBehind
-        expr: sum by (group, topic) (highwater_group_topic_lag_records) > 10000 and sum by (group, topic) (delta(highwater_group_topic_lag_records[30m])) > 0
+        expr: cluster:highwater_group_topic_lag_records:sum > 10000 and delta(cluster:highwater_group_topic_lag_records:sum[30m]) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -164,7 +212,7 @@ groups:
           description: "`highwater group describe` shows its members and the lag of each partition."
 
       - alert: HighwaterQueueWithoutConsumers
-        expr: sum by (vhost, queue) (highwater_queue_waiting_messages) > 0 and sum by (vhost, queue) (highwater_queue_consumers) == 0 and sum by (vhost, queue) (delta(highwater_queue_waiting_messages[30m])) > 0
+        expr: cluster:highwater_queue_waiting_messages:sum > 0 and cluster:highwater_queue_consumers:sum == 0 and delta(cluster:highwater_queue_waiting_messages:sum[30m]) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -172,7 +220,7 @@ groups:
           description: "Start its workers. If these are failed messages, `highwater queue describe` shows why they failed, and `highwater queue redrive` moves them back."
 
       - alert: HighwaterQueueBlocked
-        expr: min by (vhost, queue) (highwater_queue_blocked_messages) > 0 and on () max(highwater_transaction_age_seconds) > 300
+        expr: cluster:highwater_queue_blocked_messages:min > 0 and on (job, namespace, cluster, cluster_id) cluster:highwater_transaction_age_seconds:max > 300
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -180,7 +228,7 @@ groups:
           description: "`highwater transaction list` shows the transaction. Restart its producer, or abort it if that is gone for good."
 
       - alert: HighwaterDeadLettersStranded
-        expr: max by (vhost, queue) (highwater_queue_stranded_messages) > 0
+        expr: cluster:highwater_queue_stranded_messages:max > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -188,7 +236,7 @@ groups:
           description: "Check that its dead-letter exchange exists, and routes them to a queue that has room. Until then, they count towards the maximum length of their own queue."
 
       - alert: HighwaterQueueFallsBehind
-        expr: max by (vhost, queue) (highwater_queue_oldest_message_seconds) > 3600 and sum by (vhost, queue) (highwater_queue_consumers) > 0
+        expr: cluster:highwater_queue_oldest_message_seconds:max > 3600 and cluster:highwater_queue_consumers:sum > 0
         for: 10m
         labels: {severity: warning}
         annotations:

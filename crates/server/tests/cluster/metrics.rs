@@ -20,7 +20,7 @@ use crate::support::simulated::{Simulated, live, seeded};
 use crate::support::{TestNode, append, batch, fetch, produce, promql, with_kafka};
 
 /// Labels that Prometheus adds to every series.
-const PROMETHEUS_OWN: [&str; 2] = ["instance", "job"];
+const PROMETHEUS_OWN: [&str; 5] = ["instance", "job", "namespace", "cluster", "cluster_id"];
 
 /// A response from `/metrics`, parsed as Prometheus would parse it.
 struct Page {
@@ -289,7 +289,11 @@ async fn the_dashboard_and_the_alerts_use_only_existing_metrics() {
     let drawn = expressions.len();
     let alerts = read("prometheus-alerts.yaml");
     expressions.extend(alerts.lines().filter_map(|line| line.trim().strip_prefix("expr: ")).map(str::to_owned));
-    assert!(drawn > 20 && expressions.len() - drawn == alerts.matches("- alert: ").count());
+    assert!(
+        drawn > 20
+            && expressions.len() - drawn
+                == alerts.matches("- alert: ").count() + alerts.matches("- record: ").count()
+    );
 
     let mut wrong = Vec::new();
     for expression in &expressions {
@@ -301,8 +305,8 @@ async fn the_dashboard_and_the_alerts_use_only_existing_metrics() {
             }
         };
         for selected in selected {
-            // Prometheus itself provides this metric.
-            if selected.name == "up" {
+            // Prometheus itself provides these series.
+            if selected.name == "up" || alerts.contains(&format!("- record: {}\n", selected.name)) {
                 continue;
             }
             // Only Linux tells a process its private memory.

@@ -73,8 +73,11 @@ impl Reader {
             self.at += 1;
             if self.peek() == Some("on") {
                 self.at += 1;
-                self.expect("(")?;
-                self.expect(")")?;
+                self.labels()?;
+            }
+            if self.peek() == Some("group_left") {
+                self.at += 1;
+                self.labels()?;
             }
             found.extend(self.operand()?);
         }
@@ -109,7 +112,7 @@ impl Reader {
                 Err(format!("no function {first}"))
             };
         }
-        let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
+        let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_' || c == ':';
         if !first.chars().all(is_name) {
             return Err(format!("'{first}' where a metric belongs"));
         }
@@ -127,10 +130,16 @@ impl Reader {
 
     fn grouping(&mut self) -> Result<BTreeSet<String>, String> {
         self.expect("by")?;
+        self.labels()
+    }
+
+    fn labels(&mut self) -> Result<BTreeSet<String>, String> {
         self.expect("(")?;
-        let mut labels = BTreeSet::from([self.next()?]);
-        while self.peek() == Some(",") {
-            self.at += 1;
+        let mut labels = BTreeSet::new();
+        while self.peek() != Some(")") {
+            if !labels.is_empty() {
+                self.expect(",")?;
+            }
             labels.insert(self.next()?);
         }
         self.expect(")")?;
