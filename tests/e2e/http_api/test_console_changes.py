@@ -12,6 +12,13 @@ both_ways = pytest.mark.parametrize("by", ["button", "command"])
 AWKWARD = "-it's $(echo run) `echo too`\n\\ \u202e ü"
 
 
+def test_the_topic_of_a_queue_is_marked_and_its_dialog_warns(console, node):
+    node.run("queue create marked")
+    console.open("/topics?contains=marked").shows(re.compile("marked queue"))
+    console.open("/topics/marked").press("Delete")
+    console.shows("Delete topic and queue", "the queue marked. That queue is deleted too")
+
+
 @both_ways
 def test_a_topic_is_created_changed_written_deleted_and_restored(console, api, by):
     name, path = f"by-{by}", f"/topics/by-{by}"

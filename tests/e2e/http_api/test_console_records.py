@@ -56,6 +56,12 @@ def test_records_are_browsed_searched_and_followed_and_a_link_shows_the_same(con
     expect(console.entries).to_have_text([re.compile("second"), re.compile("first")])
 
 
+def test_a_uuid_as_key_is_not_cut(console, api, topic):
+    api.write(topic, ["value"], key="7179bc59-6577-4195-8a46-e3fee99819af")
+    console.open(f"{topic}/records").shows("e3fee99819af")
+    assert console.entries.first.locator("code").first.evaluate("key => key.scrollWidth <= key.clientWidth")
+
+
 def test_contents_stay_text_and_exact_on_the_page_and_in_exports(console, node, api, topic):
     formulas = ["=1+1", " @SUM(1)", "a;=1+1", "a\n-1+1", 'a;"=1+1']
     api.post(f"{topic}/records", records=[{"partition": 0, **record} for record in [

@@ -73,7 +73,8 @@ export function chart(title, history, format, metrics) {
 /** @param {History} history @param {Api.Metric} metric */
 function knownValues(history, metric) {
   const values = valuesIn(history, metric);
-  return UNKNOWN_IF_ZERO.includes(metric) ? values.map((value) => value || undefined) : values;
+  // While a node is missing, 0 may only mean that it had all the load.
+  return UNKNOWN_IF_ZERO.includes(metric) || history.errors.length ? values.map((value) => value || undefined) : values;
 }
 
 /** @param {Line[]} lines @param {Format} format @param {number} back */

@@ -15,6 +15,8 @@ const SHOWN_BYTES_MAX = 4096;
 const SHOWN_HEADERS_MAX = 1000;
 export const INDENT_MAX = 20;
 const LINE_CHARACTERS_MAX = 200;
+/** What fits the narrow column of keys. */
+const SHORT_KEY_CHARACTERS_MAX = 10;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"(?:\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\],]+/g;
 
 /**
@@ -54,8 +56,9 @@ export function entry(position, timestamp, cells, details) {
   const ontoggle = () => {
     if (element.children.length === 1) element.append(div("details", details()));
   };
+  const hasLongKey = (cells[0].textContent ?? "").length > SHORT_KEY_CHARACTERS_MAX;
   /** @type {HTMLDetailsElement} */
-  const element = h("details", { class: "entry", ontoggle },
+  const element = h("details", { class: hasLongKey ? "entry long-key" : "entry", ontoggle },
     h("summary", {}, span("", position), span("muted", time(timestamp)), cells));
   return element;
 }

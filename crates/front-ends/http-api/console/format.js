@@ -61,12 +61,12 @@ export const clock = (timestamp) => time(timestamp).slice(11, 19);
 
 /** Turns `7d` or `64MiB` into the number that the cluster expects. @param {string} setting @param {string} value */
 export function withoutUnit(setting, value) {
-  const time = setting.endsWith(".ms") && /^(\d+) ?([dhms])$/.exec(value);
+  const time = setting.endsWith(".ms") && /^(\d+) ?([dhmsDHS])$/.exec(value);
   if (time) {
     const [, amount, unit] = time;
-    return String(BigInt(amount) * BigInt(UNITS_MS[unit]));
+    return String(BigInt(amount) * BigInt(UNITS_MS[unit.toLowerCase()]));
   }
-  const size = setting.endsWith(".bytes") && /^(\d+) ?([kmgt])(i?b)?$/.exec(value.toLowerCase());
+  const size = setting.endsWith(".bytes") && /^(\d+) ?([kmgt])(i?b?)$/.exec(value.toLowerCase());
   if (!size) return value;
   const [, amount, prefix, suffix] = size;
   const base = suffix === "b" ? 1000n : 1024n;

@@ -149,8 +149,11 @@ const deleteUser = (name) => ({
   command: () => command("user delete", [name]),
   async run() {
     const { rules } = await api.rules();
-    await api.send("PATCH", ["access-rules"], { remove: rules.filter(({ user }) => user === name) });
-    await api.send("POST", ["quotas"], { user: name, produce_bytes_per_second: 0, consume_bytes_per_second: 0 });
+    // Rules and quotas can have Kafka's spelling.
+    const spellings = [name, `User:${name}`];
+    await api.send("PATCH", ["access-rules"], { remove: rules.filter(({ user }) => spellings.includes(user)) });
+    await Promise.all(spellings.map((user) =>
+      api.send("POST", ["quotas"], { user, produce_bytes_per_second: 0, consume_bytes_per_second: 0 })));
     await api.send("DELETE", ["users", name]);
     return `Deleted ${name}.`;
   },

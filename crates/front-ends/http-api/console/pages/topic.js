@@ -66,6 +66,7 @@ async function summary(topic) {
     figures({
       State: replicationState(partitions),
       Kind: isKeyed(topic) && "keyed",
+      Queue: Boolean(topic.queue) && topic.queue,
       Size: bytes(sizeOf(partitions)),
       Partitions: [count(partitions.length), isKeyed(topic) && span("muted", " fixed")],
       Replicas: replication_factor,

@@ -40,10 +40,12 @@ export const createTopic = () => ({
 });
 
 /** @param {Api.TopicDescription} topic @param {bigint | undefined} size @returns {Change} */
-export const deleteTopic = ({ name, topic_id, partitions }, size) => ({
-  title: "Delete topic",
+export const deleteTopic = ({ name, topic_id, partitions, queue, queue_virtual_host: host }, size) => ({
+  title: queue ? "Delete topic and queue" : "Delete topic",
   effect: `This deletes ${name} with its ${counted(partitions.length, "partition")} and all records` +
-    `${size ? ` (${bytes(size)})` : ""}. Its producers and consumers will fail.`,
+    `${size ? ` (${bytes(size)})` : ""}. Its producers and consumers will fail.` +
+    (queue ? ` It holds the messages of the queue ${queue}${host && ` in the virtual host ${host}`}. That queue is ` +
+      "deleted too, and restoring the topic does not bring it back." : ""),
   isDestructive: true,
   command: () => command("topic delete", [name], { yes: true }),
   run: () => send("DELETE", ["topics", name], {}, { topic_id }).then(() => `Deleted ${name}.`),

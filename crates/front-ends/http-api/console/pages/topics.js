@@ -34,10 +34,12 @@ export async function topicsPage({ may, query: { contains = "" } }) {
   const sampledRate = sampled(history, rate);
   const rows = topics.map((topic, index) => {
     const details = described?.results[index].topic;
-    return { ...topic, parts: details?.partitions ?? [], keyed: isKeyed(details) };
+    return { ...topic, parts: details?.partitions ?? [], keyed: isKeyed(details), queue: details?.queue };
   });
   const list = table(rows, [
-    ["Topic", ({ name, keyed }) => [link("topics", name), keyed && [" ", badge("plain", "keyed")]]],
+    ["Topic", ({ name, keyed, queue }) => [
+      link("topics", name), keyed && [" ", badge("plain", "keyed")], Boolean(queue) && [" ", badge("plain", "queue")],
+    ]],
     ["State", ({ parts }) => replicationState(parts)],
     ["Partitions", (topic) => count(topic.partitions), "number"],
     ["Replicas", ({ replication_factor }) => replication_factor, "number"],
