@@ -1,10 +1,12 @@
 //! Command-line definition: the global options and top-level commands. Each command's module defines its
 //! arguments.
 
+mod help;
+
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use highwater_admin_cli::commands as admin;
 use highwater_cli::args::GlobalArgs;
-use highwater_cli::commands::{bench, consume, produce};
+use highwater_cli::commands::{bench, consume, context, produce};
 use highwater_cli::examples;
 
 use crate::commands;
@@ -29,6 +31,9 @@ pub(crate) struct Cli {
 /// Commands that ignore `--server`. The option is hidden from their help.
 const WITHOUT_SERVER: [&str; 7] = ["dev", "serve", "tour", "inspect", "recover", "health", "completions"];
 
+/// Commands that take nothing from a profile or a context either. `health` takes the certificates.
+const WITHOUT_PROFILE: [&str; 6] = ["dev", "serve", "tour", "inspect", "recover", "completions"];
+
 /// Commands without JSON output. `--output` is hidden from their help.
 const WITHOUT_JSON: [&str; 6] = ["dev", "tour", "export", "consume", "health", "completions"];
 
@@ -45,7 +50,7 @@ fn from_matches(matches: &clap::ArgMatches) -> Result<Cli, clap::Error> {
 
 /// Builds the command-line parser. The help of each command omits the global options that do not apply to it.
 pub(crate) fn command() -> clap::Command {
-    let mut command = Cli::command();
+    let mut command = help::with_groups(with_short_names(Cli::command()));
     // `build` copies the global options into each command, where they can then be hidden.
     command.build();
     let hide = |command: clap::Command, names: &[&str], option: &str| {
@@ -54,8 +59,19 @@ pub(crate) fn command() -> clap::Command {
             .fold(command, |command, name| command.mut_subcommand(name, |inner| hide_option(inner, option)))
     };
     let command = hide(command, &WITHOUT_SERVER, "server");
-    let command = hide(command, &WITHOUT_SERVER, "profile");
+    let command = hide(command, &WITHOUT_PROFILE, "profile");
+    let command = hide(command, &WITHOUT_PROFILE, "context");
+    let command = hide(command, &["context"], "context");
     hide(command, &WITHOUT_JSON, "output")
+}
+
+/// Lets `ls` stand for each `list`, and `rm` for each `delete`.
+fn with_short_names(command: clap::Command) -> clap::Command {
+    command.mut_subcommands(|inner| match inner.get_name() {
+        "list" => inner.visible_alias("ls"),
+        "delete" => inner.alias("rm"),
+        _ => with_short_names(inner),
+    })
 }
 
 /// Hides an option from the help of a command and its subcommands.
@@ -69,7 +85,7 @@ fn hide_option(command: clap::Command, option: &str) -> clap::Command {
     command.mut_args(|arg| if arg.get_id() == option { arg.hide(true) } else { arg })
 }
 
-/// Top-level commands, in the order in which the help lists them.
+/// Top-level commands. Their summaries fit one line, because the top help does not wrap them.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Start three temporary nodes, kill a leader, and show that no record is lost
@@ -78,7 +94,7 @@ pub(crate) enum Command {
     Dev(commands::dev::DevArgs),
     /// Run a node as a service, configured by a file, environment variables and flags
     Serve(commands::serve::ServeArgs),
-    /// Print a link to the web console that logs you in. It works once, within five minutes
+    /// Print a link that logs you in to the web console, once and within five minutes
     Console,
     /// Create, list, describe, change and delete topics
     #[command(subcommand)]
@@ -104,13 +120,13 @@ pub(crate) enum Command {
     /// List and change quotas: how many bytes per second clients may produce and consume
     #[command(subcommand)]
     Quota(admin::quota::QuotaCommand),
-    /// Make topics, queues, users, access rules and quotas what files say. A bad file changes nothing
+    /// Make topics, queues, users, access rules and quotas what files say
     Apply(admin::apply::ApplyArgs),
     /// Show what `apply` would change. Exits with status 3 if there is anything
     Diff(admin::apply::DiffArgs),
-    /// Print the cluster's topics, queues, users, access rules and quotas as a file for `apply`
+    /// Print the cluster's topics, queues, users, rules and quotas as a file for `apply`
     Export,
-    /// List and describe consumer groups, show their lag, and reset or delete their offsets
+    /// List and describe consumer groups, show their lag, and reset or copy their offsets
     #[command(subcommand)]
     Group(admin::group::GroupCommand),
     /// Take, list and check restore points, and restore a lost cluster
@@ -119,35 +135,57 @@ pub(crate) enum Command {
     /// Find the transactions that hold readers back, and abort them
     #[command(subcommand)]
     Transaction(admin::transaction::TransactionCommand),
-    /// Create work queues, put and take messages, and show who holds them and why they failed
+    /// Create work queues, put and take messages, and show why messages failed
     Queue(admin::queue::QueueArgs),
-    /// Move in from RabbitMQ, and manage virtual hosts with their users, permissions and policies
+    /// Move in from RabbitMQ, and manage virtual hosts with their users and policies
     #[command(subcommand)]
     Rabbitmq(admin::rabbitmq::RabbitmqCommand),
     /// Move topics from Apache Kafka, with their offsets, settings, groups and rules
     #[command(subcommand)]
     Kafka(admin::kafka::KafkaCommand),
-    /// Register, check and delete the schemas of records, and copy them from or to another registry
+    /// Register, check and delete the schemas of records, and copy a registry
     #[command(subcommand)]
     Schema(admin::schema::SchemaCommand),
     /// Send records from files or stdin to a topic
     Produce(produce::ProduceArgs),
-    /// Print records from a topic
+    /// Print records from topics
     Consume(consume::ConsumeArgs),
     /// Measure the throughput and latency of a cluster
     #[command(subcommand)]
     Bench(bench::BenchCommand),
-    /// Show and check the data directory of a stopped node, a segment file, or an object of the bucket
+    /// Check a stopped node's data directory, a segment file, or an object of the bucket
     Inspect(commands::inspect::InspectArgs),
-    /// Restore a cluster that has permanently lost its majority, using the data of one stopped node
+    /// Restore a cluster that has lost its majority for good, from one stopped node
     Recover(commands::recover::RecoverArgs),
     /// Check whether a node is ready. Meant for container health checks
     Health(commands::health::HealthArgs),
-    /// Print a shell completion script
+    /// Give clusters names, and choose the one that commands use by default
+    #[command(subcommand)]
+    Context(context::ContextCommand),
+    /// Collect the facts for a report of a fault
+    #[command(subcommand)]
+    Debug(admin::debug::DebugCommand),
+    /// Print a script that completes commands, topics, groups and queues in your shell
     Completions(commands::completions::CompletionsArgs),
 }
 
 impl Command {
+    /// Returns whether the command needs a cluster's addresses or certificates. No other one reads the contexts.
+    pub(crate) fn uses_context(&self) -> bool {
+        match self {
+            Self::Health(args) => args.uses_profile(),
+            Self::Tour
+            | Self::Dev(_)
+            | Self::Serve(_)
+            | Self::Inspect(_)
+            | Self::Recover(_)
+            | Self::Context(_)
+            | Self::Completions(_)
+            | Self::Cluster(commands::cluster::ClusterCommand::Prepare(_)) => false,
+            _ => true,
+        }
+    }
+
     /// Returns the default log filter for stderr, which `HIGHWATER_LOG` overrides. Returns `None` for `serve`,
     /// which has its own log settings.
     pub(crate) fn log_level(&self) -> Option<&'static str> {
@@ -190,6 +228,42 @@ mod tests {
         assert!(matches!(typed("highwater inspect d").command, Command::Inspect(_)));
         let list = typed("highwater topic list --server a:1,b:2 --output json");
         assert_eq!((list.global.server.len(), list.global.output), (2, OutputFormat::Json));
+    }
+
+    #[test]
+    fn each_command_with_an_argument_has_an_example_and_all_examples_parse() {
+        let (mut problems, mut open) = (Vec::new(), vec![(Vec::new(), command())]);
+        while let Some((path, found)) = open.pop() {
+            let examples = found.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let mut has_own = false;
+            for line in examples.lines().filter(|line| line.starts_with("  ")) {
+                let words = shlex::split(line).unwrap_or_else(|| panic!("{line}"));
+                for part in words.split(|word| ["|", ">", "<", "&&"].contains(&word.as_str())) {
+                    let Some(start) = part.iter().position(|word| word.trim_start_matches("<(") == "highwater")
+                    else {
+                        continue;
+                    };
+                    let call: Vec<_> = part[start..]
+                        .iter()
+                        .map(|word| word.strip_suffix("bash)").map_or(word.as_str(), |_| "bash"))
+                        .collect();
+                    has_own |= call[1..].starts_with(&path.iter().map(String::as_str).collect::<Vec<_>>());
+                    problems.extend(
+                        command().try_get_matches_from(call).err().map(|error| format!("{line}: {error}")),
+                    );
+                }
+            }
+            let is_own =
+                |arg: &clap::Arg| !arg.is_global_set() && !["help", "version"].contains(&arg.get_id().as_str());
+            if !found.is_subcommand_required_set() && found.get_arguments().any(is_own) && !has_own {
+                problems.push(format!("`{}` has no example", path.join(" ")));
+            }
+            let inner = found.get_subcommands().filter(|inner| inner.get_name() != "help");
+            open.extend(
+                inner.map(|inner| ([&path[..], &[inner.get_name().to_owned()]].concat(), inner.clone())),
+            );
+        }
+        assert!(problems.is_empty(), "{}", problems.join("\n"));
     }
 
     #[test]

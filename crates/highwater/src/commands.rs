@@ -11,11 +11,11 @@ pub(crate) mod serve;
 pub(crate) mod tour;
 
 use highwater_admin_cli::commands::{
-    acl, apply, backup, console, group, kafka, node, partition, queue, quota, rabbitmq, reassign, schema,
-    topic, transaction, user,
+    acl, apply, backup, console, debug, group, kafka, node, partition, queue, quota, rabbitmq, reassign,
+    schema, topic, transaction, user,
 };
-use highwater_cli::args::{GlobalArgs, OutputFormat};
-use highwater_cli::commands::{bench, consume, produce};
+use highwater_cli::args::{Contexts, GlobalArgs, OutputFormat};
+use highwater_cli::commands::{bench, consume, context, produce};
 use highwater_cli::error::CliError;
 use highwater_cli::logging;
 use highwater_cli::output::say;
@@ -33,9 +33,12 @@ const SLOW_BUILD_WARNING: Option<&str> = if cfg!(debug_assertions) {
 };
 
 pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
-    let Cli { global, command } = cli;
+    let Cli { mut global, command } = cli;
     if global.output == OutputFormat::Json {
         check_json_support(&command)?;
+    }
+    if command.uses_context() {
+        global.apply_context()?;
     }
     if let Some(level) = command.log_level() {
         logging::start(level);
@@ -45,12 +48,19 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
     }
     match command {
         Command::Serve(args) => serve(&args, global.output),
-        Command::Health(args) => health::run(&args),
+        Command::Health(args) => health::run(&args, &global),
+        Command::Context(command) => context::run(command, &global),
+        Command::Debug(command) => {
+            block_on(async { debug::run(command, &connect(&global)?, global.output).await })
+        }
         Command::Inspect(args) => inspect::run(&args, global.output),
         Command::Recover(args) => block_on(async { recover::run(&args, global.output).await }),
         Command::Dev(args) => match args.fault() {
             Some(fault) => fault.run(),
-            None => block_on_node(dev::run(args)),
+            None => {
+                warn_of_default_context();
+                block_on_node(dev::run(args))
+            }
         },
         Command::Tour => block_on(tour::run()),
         Command::Console => block_on(async { console::run(&connect(&global)?).await }),
@@ -115,6 +125,15 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
     }
 }
 
+/// The commands that `dev` suggests name no server, and would reach that other cluster.
+fn warn_of_default_context() {
+    if let Ok(Contexts { default: Some(name), .. }) = Contexts::read() {
+        say(&format!(
+            "warning: commands without --server use the context {name}; `highwater context use --none` ends that"
+        ));
+    }
+}
+
 /// Returns whether a command runs nodes or measures them. `serve` warns by itself, because its log can be JSON.
 fn shows_speed(command: &Command) -> bool {
     match command {
@@ -145,6 +164,8 @@ fn check_json_support(command: &Command) -> Result<(), CliError> {
         | Command::Apply(_)
         | Command::Diff(_)
         | Command::Bench(_)
+        | Command::Context(_)
+        | Command::Debug(_)
         | Command::Inspect(_)
         | Command::Recover(_) => return Ok(()),
         Command::Serve(args) if args.check => return Ok(()),

@@ -20,6 +20,7 @@ fn main() -> ExitCode {
     // A huge page makes 2 MiB resident for the few bytes that an idle partition uses of its buffers. The allocator asks for
     // none, but some machines use them unasked. If the call is forbidden, the node only needs more memory.
     let _ = highwater_system::os::disable_huge_pages();
+    commands::completions::answer_shell();
     match commands::run(cli::parse()) {
         // In `highwater consume … | head`, it is normal for `head` to close the pipe.
         Ok(()) | Err(CliError::OutputClosed) => ExitCode::SUCCESS,

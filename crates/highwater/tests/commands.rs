@@ -2,6 +2,7 @@
 
 mod bench;
 mod compaction;
+mod habits;
 mod inspect;
 mod keys;
 mod records;

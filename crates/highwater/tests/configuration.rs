@@ -219,7 +219,8 @@ fn a_node_applies_its_settings_warns_if_insecure_and_stops_on_sigterm() {
     let health = |url: &str| Command::new(BINARY).args(["health", "--url", url]).output().expect("it runs");
     assert_eq!(health(&http).status.code(), Some(0), "{http}: {}", stderr(&health(&http)));
     assert_eq!(health(&http.replace("readyz", "nowhere")).status.code(), Some(1));
-    assert_eq!(health("https://127.0.0.1:1/readyz").status.code(), Some(2));
+    assert_eq!(health("https://127.0.0.1:1/readyz").status.code(), Some(1));
+    assert_eq!(health("ftp://127.0.0.1:1/readyz").status.code(), Some(2));
 
     stop(&mut node.process);
     let said = node.process.stderr();

@@ -90,6 +90,45 @@ fn a_repeated_call_takes_new_arguments_and_keeps_ids_and_edits() {
 }
 
 #[test]
+fn seeds_and_profiles_follow_nodes_that_come_move_and_go() {
+    let (secrets, elsewhere) = (Secrets(Folder::new()), Folder::new());
+    let (own, other) = (secrets.0.path().join("shop.toml"), elsewhere.path().join("outside.toml"));
+    secrets.prepare("a --external x1").unwrap();
+    fs::write(&own, "# Mine.\nservers = ['proxy:1', 'a:7400']\nuser = 'shop'\n").unwrap();
+    fs::write(&other, "servers = ['x1:7400']\n").unwrap();
+    secrets.prepare_twice("--add b c --external x2,x3");
+    assert!(
+        secrets.node(1).contains(r#"seeds = ["b:7400", "c:7400"]"#),
+        "an empty disk would found a second cluster"
+    );
+
+    fs::write(secrets.0.path().join("node-1.toml"), secrets.node(1).replace("[::]:7402", "a:80")).unwrap();
+    for (wrong, cause) in
+        [("--move 1 b", "address of node 2"), ("--move 7 d", "node-7.toml"), ("--move 1 d e", "one new host")]
+    {
+        assert!(secrets.prepare(wrong).unwrap_err().contains(cause), "{wrong}");
+    }
+    secrets.prepare_twice("--move 1 d:8000 --external y1");
+    for line in [r#"peer = "d:8001""#, r#"peer = "[::]:8001""#, r#"http = "d:80""#, r#"["1@d:8000"]"#] {
+        assert!(secrets.node(1).contains(line), "{line} is not in {}", secrets.node(1));
+    }
+    assert!(secrets.is_certified(1, "d") && secrets.is_certified(1, "y1") && !secrets.is_certified(1, "a"));
+
+    secrets.prepare_twice("--remove 3");
+    secrets.prepare_twice("--add e --external x4");
+    assert!(secrets.node(2).contains(r#"seeds = ["d:8000", "e:7400"]"#) && secrets.is_certified(4, "e"));
+    let servers = r#""d:8000", "b:7400", "e:7400"]"#;
+    assert!(secrets.files()["admin.toml"].contains(servers));
+    assert_eq!(
+        secrets.files()["shop.toml"],
+        format!("# Mine.\nservers = [\"proxy:1\", {servers}\nuser = 'shop'\n")
+    );
+    secrets.prepare_twice(&format!("--also-profile {}", other.display()));
+    assert_eq!(fs::read_to_string(&other).unwrap(), "servers = [\"y1:7400\", \"x2:7400\", \"x4:7400\"]\n");
+    assert!(secrets.prepare("--also-profile ca.pem").unwrap_err().contains("no profile"));
+}
+
+#[test]
 fn a_release_shrinks_and_grows_and_its_secret_has_no_authority_key() {
     let secrets = Secrets(Folder::new());
     let mounted = || {

@@ -8,10 +8,10 @@ use std::path::PathBuf;
 use clap::Args;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
-use highwater_cli::examples;
 use highwater_cli::output::{Table, print_json, print_text, say};
 use highwater_cli::serve_config::LogFormat;
-use highwater_server::{GRPC_PORT, Node, NodeConfig, StartOptions};
+use highwater_cli::{examples, logging};
+use highwater_server::{GRPC_PORT, Node, NodeCertificates, NodeConfig, StartOptions};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -66,12 +66,18 @@ impl ServeArgs {
         }
         self.check.then(|| {
             let effective = self.resolve()?;
-            highwater_server::load_certificates(&effective.config.node)
-                .and_then(|_| highwater_server::open_bucket(&effective.config.node))
+            let certificates = load_certificates(&effective.config.node)?;
+            certificates
+                .as_ref()
+                .map_or(Ok(()), NodeCertificates::check_hosts)
+                .and_then(|()| highwater_server::open_bucket(&effective.config.node))
                 .and_then(|_| highwater_server::open_restore_bucket(&effective.config.node))
                 .and_then(|_| highwater_server::check_definitions(&effective.config.node))
                 .map_err(|error| CliError::NodeStart(error.into()))?;
-            effective.config.apply_file.as_deref().map(ApplyAtStart::read).transpose()?;
+            let apply = effective.config.apply_file.as_deref().map(ApplyAtStart::read).transpose()?;
+            file_warnings(certificates.as_ref(), apply.as_ref())
+                .iter()
+                .for_each(|warning| say(&format!("warning: {warning}")));
             show(&effective.rows, format)
         })
     }
@@ -84,6 +90,10 @@ pub(crate) async fn run(effective: EffectiveSettings, args: &ServeArgs) -> Resul
         LogFormat::Text => Notices::Text,
         LogFormat::Json => Notices::Log,
     };
+    let certificates = load_certificates(&config.node)?;
+    let apply = config.apply_file.as_deref().map(ApplyAtStart::read).transpose()?;
+    // Logged at once, because the start may wait for other nodes for this very reason.
+    file_warnings(certificates.as_ref(), apply.as_ref()).iter().for_each(|warning| tracing::warn!("{warning}"));
     let warnings = [
         exposure_warning(&config.node),
         exposed_data_warning(&config.node),
@@ -104,14 +114,27 @@ pub(crate) async fn run(effective: EffectiveSettings, args: &ServeArgs) -> Resul
     let hangup = signal(SignalKind::hangup()).map_err(CliError::Start)?;
     let mut options = StartOptions::default();
     options.journal_dir = config.journal_dir;
-    if let Some(path) = &config.apply_file {
-        options.before_ready = Some(ApplyAtStart::read(path)?.run(&config.node.data));
-    }
+    options.before_ready = apply.map(|apply| apply.run(&config.node.data));
+    options.certificates.clone_from(&certificates);
+    options.shown_settings =
+        effective.rows.into_iter().filter_map(|row| Some((row.name.to_owned(), row.value?))).collect();
+    options.recent_problems = Some(logging::recent_problems);
     let start = Node::start_with_options(config.node, options);
-    run_node::run(start, notices, args.stop_on(), announce, async |node| {
-        renew_certificates(node, args, hangup).await
-    })
-    .await
+    tokio::select! {
+        ended = run_node::run(start, notices, args.stop_on(), announce, async |_| std::future::pending().await) => ended,
+        // A node that waits for its cluster may be waiting for a new certificate.
+        never = renew_certificates(certificates, args, hangup) => match never {},
+    }
+}
+
+fn load_certificates(config: &NodeConfig) -> Result<Option<NodeCertificates>, CliError> {
+    NodeCertificates::load(config).map_err(|error| CliError::NodeStart(error.into()))
+}
+
+/// Returns the warnings about the files that the settings name.
+fn file_warnings(certificates: Option<&NodeCertificates>, apply: Option<&ApplyAtStart>) -> Vec<String> {
+    let hosts = certificates.and_then(NodeCertificates::warning);
+    hosts.into_iter().chain(apply.into_iter().flat_map(ApplyAtStart::warnings)).collect()
 }
 
 fn show(rows: &[EffectiveSetting], format: OutputFormat) -> Result<(), CliError> {

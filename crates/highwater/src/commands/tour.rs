@@ -39,7 +39,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Runs the tour. Returns an error if the cluster broke one of its guarantees.
 pub(crate) async fn run() -> Result<(), CliError> {
     let mut signals = StopSignals::new(StopOn::Signal).map_err(CliError::Start)?;
-    let folder = tempfile::Builder::new().prefix("highwater-tour-").tempdir().map_err(CliError::Start)?;
+    let folder =
+        tempfile::Builder::new().prefix("highwater-tour-").tempdir().map_err(CliError::NoTemporaryDirectory)?;
     let mut cluster = LocalCluster::lock(Layout::open(folder.path().to_path_buf(), NODES, Some(0))?)?;
     let outcome = tokio::select! {
         outcome = tour(&mut cluster) => outcome,

@@ -9,7 +9,7 @@ use super::setting::{PREFIX, Setting};
 use super::setting_error::{Origin, SettingError};
 
 /// Variables that set command-line options. These are not settings of `serve`.
-const OTHERS: [&str; 3] = ["HIGHWATER_CONFIG", "HIGHWATER_PROFILE", "HIGHWATER_SERVER"];
+const OTHERS: [&str; 4] = ["HIGHWATER_CONFIG", "HIGHWATER_CONTEXT", "HIGHWATER_PROFILE", "HIGHWATER_SERVER"];
 
 /// Reads the settings in alphabetical order of their variable names.
 pub(super) fn read(variables: impl Iterator<Item = (OsString, OsString)>, values: &mut CollectedValues) {

@@ -9,6 +9,7 @@ use highwater_cli::args::parse_bytes;
 use highwater_server::StorageUrl;
 use highwater_server::{FirstVoter, PemSource};
 use highwater_types::NodeId;
+use highwater_types::time_text::parse_duration;
 use tracing_subscriber::EnvFilter;
 
 const NAME_BYTES_MAX: usize = 255;
@@ -140,7 +141,7 @@ impl Kind {
                 parse_bytes(text).filter(|bytes| (min..=max).contains(bytes)).map(Value::Bytes)
             }
             Self::Duration { min, max } => {
-                let time = humantime::parse_duration(text).ok();
+                let time = parse_duration(text).ok();
                 time.filter(|time| (min..=max).contains(time)).map(Value::Duration)
             }
             Self::Share => parse_share(text).map(Value::Share),

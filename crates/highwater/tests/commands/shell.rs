@@ -1,24 +1,46 @@
 //! Tests the help texts and the completion scripts.
 
-use std::io::Write as _;
-use std::process::{Command, Stdio};
+use std::path::Path;
+use std::process::Command;
 
-use crate::support::node::{BINARY, stderr};
+use crate::support::node::{BINARY, started, stderr};
+use crate::support::text;
 
 #[test]
-fn completion_scripts_are_valid() {
-    for shell in ["bash", "zsh", "fish"] {
-        let output = Command::new(BINARY).args(["completions", shell]).output().expect("the binary runs");
-        assert!(output.status.success(), "{shell}: {}", stderr(&output));
-        let script = String::from_utf8(output.stdout).expect("text");
-        assert!(script.contains("delete-records") && script.contains("key-separator"), "{shell}");
-        if shell != "bash" {
-            continue;
-        }
-        // Check the syntax of the bash script only, because other shells may not be installed.
-        let mut check = Command::new("bash").arg("-n").stdin(Stdio::piped()).spawn().expect("there is a bash");
-        check.stdin.take().expect("stdin is piped").write_all(script.as_bytes()).expect("it reads");
-        assert!(check.wait().expect("it ends").success());
+fn bash_completes_commands_options_and_names() {
+    let (_folder, node) = started();
+    for line in
+        ["topic create orders", "queue create mail", "group reset billing --topic orders --to 0 --execute"]
+    {
+        node.stdout(&line.split(' ').collect::<Vec<_>>());
+    }
+    for group in ["b;reboot", "team:audit"] {
+        node.stdout(&["group", "reset", group, "--topic", "orders", "--to", "0", "--execute"]);
+    }
+    let script = r#"source <(highwater completions bash); COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); COMP_TYPE=9
+        complete=$(complete -p highwater); complete=${complete##*-F }; ${complete%% *} highwater "${!#}"; echo "${COMPREPLY[*]}""#;
+    let path = format!("{}:{}", Path::new(BINARY).parent().unwrap().display(), std::env::var("PATH").unwrap());
+    // bash splits the words at each colon.
+    let server = format!("highwater --server {}", node.address.replace(':', " : "));
+    for (line, expected) in [
+        ("topic delete-r", "delete-records"),
+        ("consume --key-s", "--key-separator"),
+        ("consume mail or", "orders"),
+        ("topic describe o", "orders"),
+        ("topic create o", ""),
+        ("consume orders --group b", "billing"),
+        ("consume orders --format = j", "json"),
+        ("consume orders --group = team : a", "audit"),
+        ("queue take m", "mail"),
+        ("queue describe o", ""),
+    ] {
+        let mut bash = Command::new("bash");
+        bash.args(["-c", script, "bash"]).args(server.split(' ').chain(line.split(' '))).env("PATH", &path);
+        let output = bash.output().expect("there is a bash");
+        assert_eq!(text(&output.stdout).trim(), expected, "{line}: {}", stderr(&output));
+    }
+    for shell in ["zsh", "fish", "elvish", "powershell"] {
+        assert!(node.stdout(&["completions", shell]).contains("HIGHWATER_COMPLETE"), "{shell}");
     }
 }
 

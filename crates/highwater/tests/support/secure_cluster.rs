@@ -43,15 +43,24 @@ impl SecureCluster {
 
     /// Starts a node with the given configuration file. If the node is already running, stops it first.
     pub(crate) fn run_node(&mut self, node: u8, configuration: &Path) {
+        self.stop_node(node);
+        let mut process =
+            TestNode::serve(BINARY).option("--config", configuration).option("--data-dir", self.data(node));
+        process.set_log(self.log(node));
+        self.nodes.push((node, process.spawned()));
+    }
+
+    /// Does nothing if the node is not running.
+    pub(crate) fn stop_node(&mut self, node: u8) {
         if let Some(running) = self.nodes.iter().position(|(running, _)| *running == node) {
             let (_, mut process) = self.nodes.remove(running);
             process.stop("TERM").expect("the node stops");
         }
-        // All nodes run on the same machine, so each needs its own data directory.
-        let data = self.folder.path().join(format!("data-{node}"));
-        let mut process = TestNode::serve(BINARY).option("--config", configuration).option("--data-dir", data);
-        process.set_log(self.log(node));
-        self.nodes.push((node, process.spawned()));
+    }
+
+    /// All nodes run on the same machine, so each needs its own data directory.
+    pub(crate) fn data(&self, node: u8) -> PathBuf {
+        self.folder.path().join(format!("data-{node}"))
     }
 
     pub(crate) fn wait_until_ready(&self, node: u8) {

@@ -5,6 +5,7 @@ pub mod apply;
 pub mod backup;
 pub mod cluster;
 pub mod console;
+pub mod debug;
 pub mod group;
 pub mod kafka;
 pub mod node;

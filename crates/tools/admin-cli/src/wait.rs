@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_cli::output::StatusLine;
+use highwater_types::time_text::parse_duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -32,7 +33,7 @@ pub(crate) struct WaitArgs {
     #[arg(long, conflicts_with = "timeout")]
     no_wait: bool,
     /// Stop waiting after this time, such as 90s or 5m. The cluster continues the work [default: no limit]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     timeout: Option<Duration>,
 }
 

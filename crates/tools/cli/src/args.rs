@@ -1,6 +1,7 @@
 //! Argument parsers and checks shared by several commands.
 
 pub mod config;
+mod contexts;
 mod global;
 mod offset_check;
 mod partition_name;
@@ -8,6 +9,7 @@ mod partitions;
 pub mod position;
 mod size;
 
+pub use contexts::{Context, Contexts};
 pub use global::{GlobalArgs, OutputFormat};
 pub use offset_check::check_offset_within_log;
 pub use partition_name::PartitionName;

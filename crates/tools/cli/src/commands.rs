@@ -2,5 +2,6 @@
 
 pub mod bench;
 pub mod consume;
+pub mod context;
 pub mod delete_keys;
 pub mod produce;

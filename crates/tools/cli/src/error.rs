@@ -14,7 +14,7 @@ use highwater_server::NodeFailure;
 use crate::commands::produce::Undelivered;
 use crate::output::span;
 
-/// Exit code of a `diff` with differences, and of a `produce` whose key has changed. 1 and 2 are errors.
+/// Exit code of a `diff` with differences, a lag above its limit, and a `produce` whose key has changed. 1 and 2 are errors.
 const DIFFERS: u8 = 3;
 /// Exit code after a disk failure.
 const DISK_FAILED: u8 = 74;
@@ -59,11 +59,11 @@ pub enum CliError {
     /// `inspect` found corruption and has already reported it.
     #[error("{problems} problem{} found in {}", if *problems == 1 { " was" } else { "s were" }, directory.display())]
     Damaged { directory: PathBuf, problems: usize },
-    /// The reader of stdout closed the pipe. `main` then exits with 0.
     #[error("{problems} of the restore point's {objects} objects cannot be used; see above")]
     BackupDamaged { problems: usize, objects: u64 },
     #[error("{} cannot be used: {reason}", file.display())]
     ObjectDamaged { file: PathBuf, reason: String },
+    /// The reader of stdout closed the pipe. `main` then exits with 0.
     #[error("the output was closed")]
     OutputClosed,
     #[error("cannot write the output: {0}")]
@@ -72,7 +72,7 @@ pub enum CliError {
     Settings { problems: String },
     #[error("telemetry.otlp_endpoint: cannot send traces to {endpoint}: {reason}")]
     Traces { endpoint: String, reason: String },
-    #[error("{url} is not a URL such as http://127.0.0.1:7402/readyz")]
+    #[error("{url} is not a URL such as http://127.0.0.1:7402/readyz or https://node-1.example.com:7402")]
     BadUrl { url: String },
     #[error("{url} does not answer: {cause}")]
     NoAnswer { url: String, cause: io::Error },
@@ -162,6 +162,8 @@ pub enum CliError {
     GroupInUse { group: String, members: usize },
     #[error("group {group} has no committed offsets")]
     NoCommittedOffsets { group: String },
+    #[error("group {group} has no committed offsets{}, so there is nothing to copy", topic.as_ref().map(|topic| format!(" for topic {topic}")).unwrap_or_default())]
+    NoOffsetsToCopy { group: String, topic: Option<String> },
     #[error("{failed} of {total} were not {done}: {cause}")]
     OffsetsUnchanged { failed: usize, total: String, done: &'static str, cause: ClientError },
     #[error("the last commit of group {group} failed, so some records may be printed again: {cause}")]
@@ -238,6 +240,18 @@ pub enum CliError {
     DefinitionsRefused { problems: Vec<String> },
     #[error("there is no {object}")]
     NoSuchDefinition { object: String },
+    #[error("the lag is above its limit:{}", lines(.problems))]
+    LagTooHigh { problems: Vec<String> },
+    #[error("the lag cannot be checked:{}", lines(.problems))]
+    LagUnknown { problems: Vec<String> },
+    #[error("{}: {reason}", path.display())]
+    ContextFile { path: PathBuf, reason: String },
+    #[error("there is no context {name}")]
+    NoSuchContext { name: String },
+    #[error("cannot write {}: {cause}", path.display())]
+    BundleFile { path: PathBuf, cause: io::Error },
+    #[error("cannot create a temporary directory: {0}")]
+    NoTemporaryDirectory(io::Error),
     #[error("cannot start: {0}")]
     Start(io::Error),
 }
@@ -249,7 +263,7 @@ impl CliError {
             || matches!(self, Self::RegistryUnavailable { .. })
     }
 
-    /// Returns 2 for invalid arguments or settings, 3 for differences or a conflict, 74 after a disk failure, 77 if
+    /// Returns 2 for invalid arguments or settings, 3 for differences, a lag or a conflict, 74 after a disk failure, 77 if
     /// the cluster continues without the node, 130 after Ctrl-C, and 1 for all other errors.
     pub fn exit_code(&self) -> u8 {
         match self {
@@ -263,13 +277,22 @@ impl CliError {
             | Self::Options { .. }
             | Self::Settings { .. }
             | Self::BadUrl { .. }
+            | Self::ContextFile { .. }
+            | Self::NoSuchContext { .. }
             | Self::RegistryOptions { .. }
             | Self::InvalidHost { .. }
             | Self::ExternalAddresses { .. }
             | Self::NoSuchNode { .. }
             | Self::NoTerminalToConfirm { .. }
             | Self::PortTooHigh { .. } => 2,
-            Self::Differs { .. } | Self::Client(ClientError::Conflict { .. }) => DIFFERS,
+            Self::NodeStart(error)
+                if matches!(**error, highwater_server::StartError::CertificateLacksHost { .. }) =>
+            {
+                2
+            }
+            Self::Differs { .. } | Self::LagTooHigh { .. } | Self::Client(ClientError::Conflict { .. }) => {
+                DIFFERS
+            }
             Self::WaitInterrupted { .. } | Self::InputInterrupted => INTERRUPTED,
             Self::NodeFailed(
                 NodeFailure::Disk { .. } | NodeFailure::DataNotNeeded | NodeFailure::OldCopy { .. },

@@ -1,6 +1,7 @@
 //! Sets up logging to stderr, as text or JSON, and the export of traces.
 
 mod filter;
+mod recent_problems;
 mod traces;
 
 use std::io::{self, IsTerminal as _};
@@ -10,6 +11,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer as _, fmt};
 
 use self::filter::full_filter;
+pub use self::recent_problems::recent_problems;
 use self::traces::Traces;
 use crate::error::CliError;
 use crate::output::StderrAboveLiveLine;
@@ -45,5 +47,9 @@ fn start_with(filter: EnvFilter, format: LogFormat, traces: &Traces) {
         LogFormat::Json => log.json().flatten_event(true).boxed(),
     };
     // The log filter does not apply to traces.
-    tracing_subscriber::registry().with(log.with_filter(filter)).with(traces.layer()).init();
+    tracing_subscriber::registry()
+        .with(log.with_filter(filter))
+        .with(recent_problems::layer())
+        .with(traces.layer())
+        .init();
 }

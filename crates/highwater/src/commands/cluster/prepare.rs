@@ -2,13 +2,14 @@
 //!
 //! Each call reads the folder, changes it in memory, and writes only once all arguments are accepted. Repeating a call
 //! changes nothing, except with `--renew` and `--admin`. The authority is never replaced, and in a node's file only the
-//! certificates and the external addresses are.
+//! certificates and addresses are.
 
 mod address;
 mod folder;
 mod kubernetes;
 mod node_file;
 mod prepared_cluster;
+mod profile_file;
 mod shared_settings;
 
 use std::path::{Path, PathBuf};
@@ -33,6 +34,8 @@ const DATA_DIR: &str = "/var/lib/highwater";
 #[command(after_help = examples!(
     "highwater cluster prepare node-1.example.com node-2.example.com node-3.example.com",
     "highwater cluster prepare --add node-4.example.com       # one more node, later",
+    "highwater cluster prepare --move 3 new-3.example.com     # another machine for node 3",
+    "highwater cluster prepare --remove 1                     # after `highwater node remove 1`",
     "highwater cluster prepare --kubernetes highwater.default # for the Helm chart",
     "highwater cluster prepare --renew                        # before the certificates expire",
     "highwater cluster prepare --admin                        # if admin.toml was lost",
@@ -41,7 +44,7 @@ const DATA_DIR: &str = "/var/lib/highwater";
 pub(crate) struct PrepareArgs {
     /// Host name or IP address of each node. The node's first port is 7400 unless you specify another one. The
     /// node also uses the next two ports, or the next four if you specify the first one
-    #[arg(value_name = "HOST[:PORT]", required_unless_present_any = ["renew", "admin", "kubernetes"])]
+    #[arg(value_name = "HOST[:PORT]", required_unless_present_any = ["renew", "admin", "kubernetes", "remove", "also_profile"])]
     hosts: Vec<String>,
     /// Prepare the pods of this release of the Helm chart instead, and write their Secret to secret.yaml
     #[arg(long, value_name = "RELEASE.NAMESPACE", value_parser = Release::parse, conflicts_with_all = ["add", "renew", "admin", "data_dir"])]
@@ -59,6 +62,16 @@ pub(crate) struct PrepareArgs {
     /// Write files for additional nodes of a cluster that has already been prepared. A known host keeps its id
     #[arg(long, conflicts_with_all = ["renew", "admin"])]
     add: bool,
+    /// Give this node the HOST instead of its present one: in its file and certificate, in the seeds of the other nodes,
+    /// and in the profiles
+    #[arg(long = "move", value_name = "NODE", requires = "hosts", conflicts_with_all = ["add", "renew", "admin", "kubernetes"])]
+    moved: Option<u64>,
+    /// Take a node that has left the cluster out of the seeds and the profiles
+    #[arg(long, value_name = "NODE", conflicts_with_all = ["named", "moved", "add", "renew", "admin"])]
+    remove: Option<u64>,
+    /// Also write the present addresses into this profile; may be repeated. Those in the directory always get them
+    #[arg(long, value_name = "FILE")]
+    also_profile: Vec<PathBuf>,
     /// Replace the certificates in all files, without other changes
     #[arg(long, conflicts_with_all = ["admin", "hosts"])]
     renew: bool,
@@ -82,7 +95,10 @@ pub(crate) struct PrepareArgs {
 pub(crate) fn run(args: &PrepareArgs, format: OutputFormat) -> Result<(), CliError> {
     let folder = Folder::new(args.out.clone(), args.authority.clone());
     let mut cluster = PreparedCluster::read(&folder)?;
-    let is_new = !folder.has_admin() && (args.kubernetes.is_some() || !args.hosts.is_empty()) && !args.add;
+    let is_new = !folder.has_admin()
+        && (args.kubernetes.is_some() || !args.hosts.is_empty())
+        && !args.add
+        && args.moved.is_none();
     if !is_new {
         folder.check_authority()?;
     }
@@ -91,6 +107,12 @@ pub(crate) fn run(args: &PrepareArgs, format: OutputFormat) -> Result<(), CliErr
         None => args.hosts.clone(),
     };
     let hosts = Address::parse_all(&hosts)?;
+    if let Some(node) = args.moved {
+        cluster.move_node(node, &hosts)?;
+    }
+    if let Some(node) = args.remove {
+        cluster.remove_node(node)?;
+    }
     let may_add = is_new || args.add || args.kubernetes.is_some();
     cluster.add_nodes(&hosts, may_add, is_new, &args.data_dir)?;
     if args.data_dir != Path::new(DATA_DIR) {
@@ -98,8 +120,10 @@ pub(crate) fn run(args: &PrepareArgs, format: OutputFormat) -> Result<(), CliErr
     }
     cluster.set_external(&hosts, &Address::parse_all(&args.external)?)?;
     cluster.add_names(&args.also_name);
-    // With `--add` and `--admin`, the days are only for the certificates that they issue.
-    if args.renew || (!args.add && !args.admin && (is_new || args.days != DAYS)) {
+    cluster.update_seeds();
+    cluster.update_profiles(&folder, &args.also_profile)?;
+    // With `--add`, `--move` and `--admin`, the days are only for the certificates that they issue.
+    if args.renew || (!args.add && !args.admin && args.moved.is_none() && (is_new || args.days != DAYS)) {
         cluster.set_days(args.days);
     }
     if args.renew {
@@ -107,8 +131,7 @@ pub(crate) fn run(args: &PrepareArgs, format: OutputFormat) -> Result<(), CliErr
     }
     let written = cluster.write(&folder, args.days, args.admin)?;
     if format == OutputFormat::Json {
-        let files: Vec<_> =
-            written.files.iter().map(|(name, _)| args.out.join(name).display().to_string()).collect();
+        let files: Vec<_> = written.paths(&args.out).map(|(path, _)| path).collect();
         return print_json(&json!({ "written": files, "needs_restart": written.needs_restart }));
     }
     if written.has_moved_key {
@@ -127,17 +150,32 @@ pub(crate) fn prepare_local(path: PathBuf, servers: &[String]) -> Result<(), Cli
 /// Says what was written, and what to do with it.
 fn report(args: &PrepareArgs, folder: &Folder, written: &Written) -> String {
     let path = args.out.display();
-    if written.files.is_empty() {
+    let width = written.paths(&args.out).map(|(path, _)| path.len() + 2).max().unwrap_or(0);
+    let files: String =
+        written.paths(&args.out).map(|(path, purpose)| format!("  {path:<width$} {purpose}\n")).collect();
+    if files.is_empty() {
         return format!("{path} already has the files of these nodes; --renew replaces their certificates\n");
     }
-    let files: String =
-        written.files.iter().map(|(name, purpose)| format!("  {path}/{name:<13} {purpose}\n")).collect();
     let head = match args.renew {
         true => "renewed the certificates of the nodes and of the administrator".to_owned(),
         false => "wrote these files".to_owned(),
     };
-    let mut text = format!("{head}; new certificates are valid for {} days\n{files}", args.days);
-    if let Some(release) = &written.release {
+    let validity = if written.has_issued {
+        format!("; new certificates are valid for {} days", args.days)
+    } else {
+        String::new()
+    };
+    let mut text = format!("{head}{validity}\n{files}");
+    if let Some(node) = args.moved.filter(|_| written.has_issued) {
+        return text
+            + &format!(
+                "\nCopy each node's file to its machine, and node-{node}.toml to the new one. No other node needs a restart. Then:\n\
+             \n  highwater node maintenance {node}\
+             \n  # stop node {node} on the old machine, and start it on the new one with an empty data directory\
+             \n  highwater cluster status --wait healthy\
+             \n  highwater node activate {node}\n"
+            );
+    } else if let Some(release) = &written.release {
         text += &format!(
             "\nStore the Secret, which the chart's value `secret: {}` names:\n\n  kubectl apply --filename {path}/secret.yaml\n",
             release.secret_name()
@@ -151,6 +189,8 @@ fn report(args: &PrepareArgs, folder: &Folder, written: &Written) -> String {
              \n  export HIGHWATER_PROFILE={path}/admin.toml\
              \n  highwater cluster status --wait healthy\n"
         );
+    } else if !args.add && !written.has_issued {
+        text += "\nCopy each changed file to where it is used. No node needs a restart.\n";
     } else if !args.admin {
         text += "\nCopy each node's file to its machine. A new node joins the cluster when you start it.\n";
     }

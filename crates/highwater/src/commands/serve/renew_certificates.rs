@@ -1,9 +1,9 @@
-//! Reloads the certificates of a running node when its configuration contains new ones.
+//! Reloads the certificates of a starting or running node when its configuration contains new ones.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use highwater_server::{Node, Reloaded};
+use highwater_server::{NodeCertificates, Reloaded};
 use highwater_types::{Clock as _, SystemClock};
 use tokio::signal::unix::Signal;
 use tokio::time::{Instant, interval};
@@ -17,10 +17,14 @@ const WARN_BEFORE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// Interval between two warnings about the same certificate.
 const WARN_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Checks for new certificates while the node is running. If the configuration or the new certificates are
+/// Checks for new certificates until the process ends. If the configuration or the new certificates are
 /// invalid, logs the problem once and keeps the current certificates.
-pub(super) async fn renew_certificates(node: &Node, args: &ServeArgs, mut hangup: Signal) -> Infallible {
-    let Some(mut expires_at) = node.certificate_expires_at() else { return std::future::pending().await };
+pub(super) async fn renew_certificates(
+    certificates: Option<NodeCertificates>,
+    args: &ServeArgs,
+    mut hangup: Signal,
+) -> Infallible {
+    let Some(certificates) = certificates else { return std::future::pending().await };
     let mut checks = interval(CHECK_INTERVAL);
     let mut has_moved = None;
     let (mut problem, mut warned) = (None, None::<Instant>);
@@ -41,12 +45,12 @@ pub(super) async fn renew_certificates(node: &Node, args: &ServeArgs, mut hangup
                     );
                     has_moved = Some(found);
                 }
-                node.reload_certificates(&tls).map_err(|error| error.to_string())
+                certificates.reload(&tls).map_err(|error| error.to_string())
             }
             Err(error) => Err(error.to_string()),
         };
+        let expires_at = certificates.expires_at();
         if let Ok(Reloaded::Replaced) = reloaded {
-            expires_at = node.certificate_expires_at().unwrap_or(expires_at);
             warned = None;
             tracing::info!(expires = %expires_at.date(), "the node uses its new certificate from now on");
         }

@@ -1,7 +1,9 @@
 //! `highwater acl`: lists, adds and removes access rules.
 
+mod filter;
+
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
-use highwater_access::AddressRange;
+use highwater_access::{AddressRange, plain_user};
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
@@ -16,8 +18,8 @@ pub(crate) const MISPRINTED_SUBJECT: &str = "this fits no certificate; write its
 
 #[derive(Debug, Subcommand)]
 pub enum AclCommand {
-    /// List all access rules
-    List,
+    /// List access rules
+    List(filter::Filter),
     /// Allow a user to perform an operation, or deny it. Operations that no rule allows are denied
     #[command(after_help = examples!(
         "highwater acl add billing read --topic orders",
@@ -28,6 +30,7 @@ pub enum AclCommand {
     ))]
     Add(RuleArgs),
     /// Remove an access rule. Takes the same arguments as `acl add`
+    #[command(after_help = examples!("highwater acl remove billing read --topic orders"))]
     Remove(RuleArgs),
 }
 
@@ -87,10 +90,30 @@ enum Operation {
     AlterConfigs,
 }
 
+impl From<Operation> for AccessOperation {
+    fn from(operation: Operation) -> Self {
+        match operation {
+            Operation::All => Self::All,
+            Operation::Read => Self::Read,
+            Operation::Write => Self::Write,
+            Operation::Create => Self::Create,
+            Operation::Delete => Self::Delete,
+            Operation::Alter => Self::Alter,
+            Operation::Describe => Self::Describe,
+            Operation::DescribeConfigs => Self::DescribeConfigs,
+            Operation::AlterConfigs => Self::AlterConfigs,
+        }
+    }
+}
+
 pub async fn run(command: AclCommand, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let admin = client.admin();
     let (rule, done) = match command {
-        AclCommand::List => return list(&admin.list_access_rules().await?, format),
+        AclCommand::List(filter) => {
+            let mut rules = admin.list_access_rules().await?;
+            rules.retain(|rule| filter.matches(rule));
+            return list(&rules, format);
+        }
         AclCommand::Add(args) => {
             let rule = args.rule();
             admin.change_access_rules(vec![rule.clone()], Vec::new()).await?;
@@ -106,10 +129,15 @@ pub async fn run(command: AclCommand, client: &Client, format: OutputFormat) -> 
         }
         AclCommand::Remove(args) => {
             let rule = args.rule();
-            if !admin.list_access_rules().await?.contains(&rule) {
+            let mut stored = admin.list_access_rules().await?;
+            stored.retain(|stored| {
+                plain_user(&stored.user) == plain_user(&rule.user)
+                    && AccessRule { user: rule.user.clone(), ..stored.clone() } == rule
+            });
+            if stored.is_empty() {
                 return Err(CliError::NoSuchRule);
             }
-            admin.change_access_rules(Vec::new(), vec![rule.clone()]).await?;
+            admin.change_access_rules(Vec::new(), stored).await?;
             (rule, "removed")
         }
     };
@@ -140,7 +168,8 @@ fn list(rules: &[AccessRule], format: OutputFormat) -> Result<(), CliError> {
     for rule in rules {
         let host = if rule.host.is_empty() { "*" } else { &rule.host };
         let permission = if rule.deny { "deny" } else { "allow" };
-        let cells = [&escaped(&rule.user), permission, &operation_name(rule), &resource(rule), host];
+        let cells =
+            [&escaped(plain_user(&rule.user)), permission, &operation_name(rule), &resource(rule), host];
         table.row(cells.map(str::to_owned).to_vec());
     }
     print_text(&table.render())
@@ -189,17 +218,7 @@ impl RuleArgs {
             (.., Some(subject)) => (ResourceKind::Subject, subject.as_str()),
             (None, None, None, None) => (ResourceKind::Cluster, "*"),
         };
-        let operation = match self.operation {
-            Operation::All => AccessOperation::All,
-            Operation::Read => AccessOperation::Read,
-            Operation::Write => AccessOperation::Write,
-            Operation::Create => AccessOperation::Create,
-            Operation::Delete => AccessOperation::Delete,
-            Operation::Alter => AccessOperation::Alter,
-            Operation::Describe => AccessOperation::Describe,
-            Operation::DescribeConfigs => AccessOperation::DescribeConfigs,
-            Operation::AlterConfigs => AccessOperation::AlterConfigs,
-        };
+        let operation = self.operation.into();
         AccessRule {
             host: self.host.map(|host| host.to_string()).unwrap_or_default(),
             deny: self.deny,

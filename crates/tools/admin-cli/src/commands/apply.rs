@@ -16,6 +16,7 @@ mod current;
 mod document;
 mod execute;
 mod export;
+mod files;
 mod objects;
 mod plan;
 mod read;
@@ -23,6 +24,7 @@ mod read;
 use std::path::PathBuf;
 
 use clap::Args;
+use highwater_access::ADMIN;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
@@ -34,7 +36,10 @@ pub use self::at_start::ApplyAtStart;
 use self::change::Change;
 use self::current::Current;
 use self::document::{Problem, refused};
+use self::files::Files;
 use self::objects::Objects;
+use self::plan::Scope;
+use self::read::Passwords;
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
@@ -43,26 +48,35 @@ use self::objects::Objects;
     "highwater apply shop.toml",
 ))]
 pub struct ApplyArgs {
-    /// TOML files, or directories with such files
-    #[arg(value_name = "PATH", required = true)]
-    paths: Vec<PathBuf>,
+    #[command(flatten)]
+    files: FileArgs,
     /// Also make changes that can delete records or move keys, such as a deletion or a shorter retention
     #[arg(long)]
     allow_destructive: bool,
 }
 
 #[derive(Debug, Args)]
-pub struct DiffArgs {
+struct FileArgs {
     /// TOML files, or directories with such files
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<PathBuf>,
+    /// Also read the subdirectories of these directories
+    #[arg(long, short = 'R', short_alias = 'r')]
+    recursive: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = examples!("highwater diff shop.toml", "highwater diff --recursive teams/ --unlisted"))]
+pub struct DiffArgs {
+    #[command(flatten)]
+    files: FileArgs,
     /// Also show the objects of the cluster that no file lists. They do not affect the exit status
     #[arg(long)]
     unlisted: bool,
 }
 
 pub async fn apply(args: &ApplyArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    let (_, changes) = read_and_plan(&args.paths, !args.allow_destructive, client).await?;
+    let (_, changes) = read_and_plan(&args.files, Scope::Everything, !args.allow_destructive, client).await?;
     execute::run(&changes, client).await?;
     match format {
         OutputFormat::Json => print_json(&json!({ "changes": changes })),
@@ -74,7 +88,7 @@ pub async fn apply(args: &ApplyArgs, client: &Client, format: OutputFormat) -> R
 }
 
 pub async fn diff(args: &DiffArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    let (objects, changes) = read_and_plan(&args.paths, false, client).await?;
+    let (objects, changes) = read_and_plan(&args.files, Scope::Preview, false, client).await?;
     let unlisted = if args.unlisted { Current::of_all(client).await?.unlisted(&objects) } else { Vec::new() };
     match format {
         OutputFormat::Json if args.unlisted => {
@@ -104,12 +118,27 @@ pub async fn export(client: &Client) -> Result<(), CliError> {
 
 /// Names the problems of the files together with those that only the cluster shows.
 async fn read_and_plan(
-    paths: &[PathBuf],
+    files: &FileArgs,
+    scope: Scope,
     refuses_dangers: bool,
     client: &Client,
 ) -> Result<(Objects, Vec<Change>), CliError> {
-    let (objects, mut problems) = read::all(paths);
-    let plan = match plan::all(&objects, plan::Scope::Everything, client).await {
+    let files = Files::find(&files.paths, files.recursive);
+    for directory in &files.left_out {
+        let directory = directory.display().to_string();
+        say(&format!("warning: the files in {} are left out; --recursive reads them", escaped(&directory)));
+    }
+    let (mut objects, mut problems) = read::all(&files, Passwords::Read);
+    // A pipeline that may not compare passwords is usually not given them either.
+    if scope == Scope::Preview && !problems.is_empty() {
+        let without = read::all(&files, Passwords::Skipped);
+        if without.1.len() < problems.len()
+            && client.admin().has_password(ADMIN, "").await.is_err_and(|error| scope.does_without(&error))
+        {
+            (objects, problems) = without;
+        }
+    }
+    let plan = match plan::all(&objects, scope, client).await {
         Ok(plan) => plan,
         Err(error) if problems.is_empty() => return Err(error),
         Err(_) => return Err(refused(problems)),

@@ -21,6 +21,10 @@ pub enum BackupCommand {
     /// Take a restore point now
     Create(CreateArgs),
     /// List the restore points in the bucket
+    #[command(after_help = examples!(
+        "highwater backup list",
+        "highwater backup list --from shop                        # the points of another cluster",
+    ))]
     List {
         /// Only those of the cluster with this name or id
         #[arg(long, value_name = "CLUSTER")]
@@ -33,6 +37,7 @@ pub enum BackupCommand {
     /// Copy the newest restore point to the bucket of a second site. Needs no running cluster
     Copy(Box<copy::CopyArgs>),
     /// Keep this cluster's history in the bucket, and delete what copies of its disks have stored there
+    #[command(after_help = examples!("highwater backup take-over"))]
     TakeOver {
         /// Do not ask for confirmation
         #[arg(long, short)]

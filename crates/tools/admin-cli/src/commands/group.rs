@@ -1,9 +1,10 @@
-//! `highwater group`: shows consumer groups and their lag, resets and deletes committed offsets, removes members,
+//! `highwater group`: shows consumer groups and their lag, resets, copies and deletes committed offsets, removes members,
 //! and deletes groups.
 
 mod delete_offsets;
 mod describe;
 mod lag;
+mod lag_limits;
 mod list;
 mod remove_member;
 mod reset;
@@ -12,6 +13,7 @@ mod time_lag;
 use clap::Subcommand;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
+use highwater_cli::examples;
 use highwater_cli::output::{counted, say};
 use highwater_client::{Client, ClientError};
 
@@ -20,12 +22,9 @@ use crate::delete_by_name::delete_by_name;
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
     /// List groups
-    List {
-        /// List only groups whose names start with this text
-        #[arg(default_value = "")]
-        prefix: String,
-    },
+    List(list::ListArgs),
     /// Show a group's members, partitions, committed offsets and lag
+    #[command(after_help = examples!("highwater group describe billing"))]
     Describe {
         /// Name of the group
         group: String,
@@ -34,9 +33,14 @@ pub enum GroupCommand {
     Lag(lag::LagArgs),
     /// Preview new committed offsets for a group, or set them with --execute (only if the group has no members)
     Reset(reset::ResetArgs),
+    /// Preview giving a group the committed offsets of another, or do it with --execute
+    #[command(visible_alias = "copy")]
+    CopyOffsets(reset::CopyArgs),
     /// Delete a group's committed offsets for a topic that no member reads
+    #[command(after_help = examples!("highwater group delete-offsets billing --topic orders"))]
     DeleteOffsets(delete_offsets::DeleteOffsetsArgs),
     /// Remove a member that has crashed, so that the others get its partitions at once
+    #[command(after_help = examples!("highwater group remove-member billing biller-1"))]
     RemoveMember {
         /// Name of the group
         group: String,
@@ -44,6 +48,7 @@ pub enum GroupCommand {
         member: String,
     },
     /// Delete groups and their committed offsets. The groups must have no members
+    #[command(after_help = examples!("highwater group delete billing"))]
     Delete {
         /// Names of the groups
         #[arg(required = true, value_name = "GROUP")]
@@ -53,10 +58,11 @@ pub enum GroupCommand {
 
 pub async fn run(command: GroupCommand, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     match command {
-        GroupCommand::List { prefix } => list::run(&prefix, client, format).await,
+        GroupCommand::List(args) => list::run(&args, client, format).await,
         GroupCommand::Describe { group } => describe::run(&group, client, format).await,
         GroupCommand::Lag(args) => lag::run(args, client, format).await,
         GroupCommand::Reset(args) => reset::run(args, client, format).await,
+        GroupCommand::CopyOffsets(args) => reset::run(args.into_reset(client).await?, client, format).await,
         GroupCommand::DeleteOffsets(args) => delete_offsets::run(args, client, format).await,
         GroupCommand::RemoveMember { group, member } => {
             remove_member::run(&group, &member, client, format).await

@@ -27,6 +27,7 @@ pub enum NodeCommand {
     /// List the nodes with their state, disk space, and number of leaders and replicas
     List,
     /// Show a node, the work left before its mode takes effect, and the replicas moving to or from the node
+    #[command(after_help = examples!("highwater node describe 2"))]
     Describe {
         /// Id of the node
         #[arg(value_name = "NODE")]
@@ -61,10 +62,19 @@ pub enum NodeCommand {
     Advertise(advertise::AdvertiseArgs),
     /// Return a node to normal operation after a drain or maintenance, so that it can lead partitions and
     /// receive replicas again
+    #[command(after_help = examples!(
+        "highwater node activate 2                                # after its maintenance",
+    ))]
     Activate(ModeArgs),
     /// Permanently remove a drained node from the cluster
+    #[command(after_help = examples!(
+        "highwater node remove 1                                  # after `highwater node drain 1`",
+    ))]
     Remove(remove::RemoveArgs),
     /// Give up the data of a node that does not answer, so that it can join with an empty data directory
+    #[command(after_help = examples!(
+        "highwater node replace 3                                 # if its data is gone for good",
+    ))]
     Replace(replace::ReplaceArgs),
 }
 

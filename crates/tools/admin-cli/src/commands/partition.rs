@@ -7,6 +7,7 @@ mod transfer;
 use clap::Subcommand;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
+use highwater_cli::examples;
 use highwater_client::Client;
 
 use crate::views::PartitionName;
@@ -14,12 +15,14 @@ use crate::views::PartitionName;
 #[derive(Debug, Subcommand)]
 pub enum PartitionCommand {
     /// Show a partition's leader, offsets and replicas, including each replica's lag and any damage
+    #[command(after_help = examples!("highwater partition describe orders-0"))]
     Describe {
         /// The partition in the form TOPIC-N, such as orders-0
         #[arg(value_name = "TOPIC-N")]
         partition: PartitionName,
     },
     /// Transfer leadership to another replica, which also becomes the preferred leader
+    #[command(after_help = examples!("highwater partition transfer orders-0 --to 3"))]
     Transfer {
         /// The partition in the form TOPIC-N, such as orders-0
         #[arg(value_name = "TOPIC-N")]
@@ -29,6 +32,7 @@ pub enum PartitionCommand {
         to: u64,
     },
     /// Continue from the best replica that is left, after a majority was on replaced disks or is damaged
+    #[command(after_help = examples!("highwater partition recover orders-0"))]
     Recover {
         /// The partition in the form TOPIC-N, such as orders-0
         #[arg(value_name = "TOPIC-N")]

@@ -72,6 +72,7 @@ enum QueueCommand {
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
     /// Delete queues and all their messages
+    #[command(after_help = examples!("highwater queue delete emails"))]
     Delete {
         /// Names of the queues
         #[arg(required = true, value_name = "QUEUE")]

@@ -1,13 +1,15 @@
 //! `highwater quota`: limits how many bytes per second clients produce and consume.
 
 use clap::{ArgGroup, Args, Subcommand};
+use highwater_access::{plain_user, prefixed_user};
 use highwater_cli::args::{OutputFormat, parse_bytes};
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{Table, bytes, escaped, print_json, print_text};
-use highwater_client::Client;
 use highwater_client::v1::Quota;
 use highwater_client::v1::quota::Entity;
+use highwater_client::{Admin, Client, ClientError};
+use highwater_types::limits::ACCESS_NAME_BYTES_MAX;
 use serde_json::json;
 
 #[derive(Debug, Subcommand)]
@@ -22,6 +24,10 @@ pub enum QuotaCommand {
     /// List all quotas
     List,
     /// Remove a quota
+    #[command(after_help = examples!(
+        "highwater quota remove billing",
+        "highwater quota remove nightly --client-id",
+    ))]
     Remove(EntityArgs),
 }
 
@@ -61,9 +67,9 @@ pub async fn run(command: QuotaCommand, client: &Client, format: OutputFormat) -
     };
     let entity = match entity.client_id {
         true => Entity::ClientId(entity.name),
-        false => Entity::User(entity.name),
+        false => Entity::User(plain_user(&entity.name).to_owned()),
     };
-    admin.set_quota(quota_of(entity.clone(), produce, consume)).await?;
+    set_quota(&admin, quota_of(entity.clone(), produce, consume)).await?;
     let now = admin.list_quotas().await?.into_iter().find(|quota| quota.entity.as_ref() == Some(&entity));
     let now = now.unwrap_or_else(|| quota_of(entity, None, None));
     match format {
@@ -73,6 +79,19 @@ pub async fn run(command: QuotaCommand, client: &Client, format: OutputFormat) -
             print_text(&format!("{whom}: produce {produce}, consume {consume}\n"))
         }
     }
+}
+
+/// Also changes the user's quota under the spelling `User:NAME`, which applies wherever the plain one has no limit.
+pub(crate) async fn set_quota(admin: &Admin, quota: Quota) -> Result<(), ClientError> {
+    admin.set_quota(quota.clone()).await?;
+    let Some(Entity::User(name)) = &quota.entity else { return Ok(()) };
+    let prefixed = prefixed_user(name);
+    if prefixed.len() > ACCESS_NAME_BYTES_MAX {
+        return Ok(());
+    }
+    let removed = |changed: Option<u64>| changed.map(|_| 0);
+    let (produce, consume) = (removed(quota.produce_bytes_per_second), removed(quota.consume_bytes_per_second));
+    admin.set_quota(quota_of(Entity::User(prefixed), produce, consume)).await
 }
 
 pub(crate) fn quota_of(entity: Entity, produce: Option<u64>, consume: Option<u64>) -> Quota {

@@ -7,6 +7,7 @@ mod objects;
 use clap::Subcommand;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
+use highwater_cli::examples;
 use highwater_client::Client;
 
 #[derive(Debug, Subcommand)]
@@ -14,6 +15,7 @@ pub enum RabbitmqCommand {
     /// Check a definitions file of RabbitMQ, and create what it contains. Deletes nothing
     Import(files::ImportArgs),
     /// Print a definitions file that RabbitMQ accepts. It contains the hashes of passwords
+    #[command(after_help = examples!("highwater rabbitmq export > definitions.json"))]
     Export(files::ExportArgs),
     /// Move the messages that wait in RabbitMQ into the queues of the same names, and copy its streams
     Move(move_messages::MoveArgs),

@@ -11,6 +11,7 @@ mod unpin;
 use clap::Subcommand;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
+use highwater_cli::examples;
 use highwater_client::Client;
 
 use crate::views::ReassignmentView;
@@ -20,12 +21,21 @@ pub enum ReassignCommand {
     /// Plan moves and show their cost, without changing anything
     Plan(plan::PlanArgs),
     /// Apply a plan and wait until it has been carried out. Safe to repeat
+    #[command(after_help = examples!("highwater reassign apply plan.json"))]
     Apply(apply::ApplyArgs),
     /// Show the moves in progress
     Status,
     /// Cancel moves and restore the previous replicas
+    #[command(after_help = examples!(
+        "highwater reassign cancel orders-0",
+        "highwater reassign cancel --all",
+    ))]
     Cancel(cancel::CancelArgs),
     /// Let the balancer move partitions again that an operator has placed
+    #[command(after_help = examples!(
+        "highwater reassign unpin orders",
+        "highwater reassign unpin --all",
+    ))]
     Unpin(unpin::UnpinArgs),
 }
 

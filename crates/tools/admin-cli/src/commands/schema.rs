@@ -14,6 +14,7 @@ mod settings;
 use clap::Subcommand;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
+use highwater_cli::examples;
 use highwater_client::Client;
 
 /// How requests name the latest version of a subject.
@@ -22,6 +23,7 @@ const LATEST: u32 = 0;
 #[derive(Debug, Subcommand)]
 pub enum SchemaCommand {
     /// List the subjects. A subject is the history of one schema, such as orders-value for the values of orders
+    #[command(after_help = examples!("highwater schema list orders"))]
     List(list::ListArgs),
     /// Show a schema, and the versions of its subject
     Describe(describe::DescribeArgs),
@@ -32,6 +34,10 @@ pub enum SchemaCommand {
     /// Delete a version or a whole subject. Its records can still be decoded
     Delete(delete::DeleteArgs),
     /// Show the compatibility level and the mode of the registry or of a subject
+    #[command(after_help = examples!(
+        "highwater schema settings",
+        "highwater schema settings orders-value",
+    ))]
     Settings(settings::ScopeArgs),
     /// Change the compatibility level or the mode of the registry or of a subject
     Set(settings::SetArgs),

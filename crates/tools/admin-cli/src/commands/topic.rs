@@ -16,6 +16,7 @@ mod undelete;
 use clap::Subcommand;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
+use highwater_cli::examples;
 use highwater_cli::output::{counted, say};
 use highwater_client::{Client, v1};
 use highwater_types::topic_config::KEYED;
@@ -29,6 +30,7 @@ pub enum TopicCommand {
     /// List topics
     List(list::ListArgs),
     /// Show a topic's partitions, offsets and configs
+    #[command(after_help = examples!("highwater topic describe orders"))]
     Describe {
         /// Name of the topic
         name: String,
@@ -37,6 +39,7 @@ pub enum TopicCommand {
     Alter(alter::AlterArgs),
     /// Increase the number of partitions. Afterwards, new records may go to a different partition than earlier
     /// records with the same key
+    #[command(after_help = examples!("highwater topic add-partitions orders --total 12"))]
     AddPartitions {
         /// Name of the topic
         name: String,
@@ -51,6 +54,10 @@ pub enum TopicCommand {
     /// Permanently delete the oldest records
     DeleteRecords(delete_records::DeleteRecordsArgs),
     /// Delete topics and all their records. On a terminal, shows what they contain and asks
+    #[command(after_help = examples!(
+        "highwater topic delete orders",
+        "highwater topic delete test-1 test-2 --yes               # in a script",
+    ))]
     Delete(delete::DeleteArgs),
     /// Bring a deleted topic back, with its records and the offsets of its consumer groups
     Undelete(undelete::UndeleteArgs),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
+use highwater_cli::examples;
 use highwater_cli::output::{Screen, Table, escaped, print_json, print_text, say, span};
 use highwater_client::Client;
 use highwater_client::v1::TransactionSummary;
@@ -16,17 +17,20 @@ use crate::confirm::warn_before;
 #[derive(Debug, Subcommand)]
 pub enum TransactionCommand {
     /// List the unfinished transactions, oldest first
+    #[command(after_help = examples!("highwater transaction list"))]
     List {
         /// Also list the transactional ids without one
         #[arg(long)]
         all: bool,
     },
     /// Show the latest transaction of an id, and the partitions in which it holds readers back
+    #[command(after_help = examples!("highwater transaction describe payments-1"))]
     Describe {
         /// The transactional id
         id: String,
     },
     /// Abort an open transaction, as its timeout would. Flink loses its records if a checkpoint has included them
+    #[command(after_help = examples!("highwater transaction abort payments-1"))]
     Abort {
         /// The transactional id
         id: String,

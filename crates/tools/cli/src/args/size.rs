@@ -1,7 +1,7 @@
 //! Sizes, as options and settings give them.
 
 /// Parses a size with an optional unit, which is case-insensitive. kB and MB are decimal units, while KiB,
-/// MiB, K and M are binary. Fractions of a byte are dropped.
+/// MiB, Ki, Mi, K and M are binary. Fractions of a byte are dropped.
 pub fn parse_bytes(text: &str) -> Option<u64> {
     const DECIMALS_MAX: usize = 9;
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
@@ -12,10 +12,10 @@ pub fn parse_bytes(text: &str) -> Option<u64> {
         "mb" => 1_000_000,
         "gb" => 1_000_000_000,
         "tb" => 1_000_000_000_000,
-        "k" | "kib" => 1 << 10,
-        "m" | "mib" => 1 << 20,
-        "g" | "gib" => 1 << 30,
-        "t" | "tib" => 1 << 40,
+        "k" | "ki" | "kib" => 1 << 10,
+        "m" | "mi" | "mib" => 1 << 20,
+        "g" | "gi" | "gib" => 1 << 30,
+        "t" | "ti" | "tib" => 1 << 40,
         _ => return None,
     };
     let Some((whole, decimals)) = number.split_once('.') else {
@@ -45,6 +45,7 @@ mod tests {
             ("64m", 64 << 20),
             ("64MiB", 64 << 20),
             ("1G", 1 << 30),
+            ("10Gi", 10 << 30),
             ("1.5GiB", 3 << 29),
             ("0.5k", 512),
             ("2T", 2 << 40),

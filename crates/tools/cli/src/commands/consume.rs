@@ -1,4 +1,4 @@
-//! `highwater consume`: prints records from a topic. Reads all partitions, selected partitions, or the
+//! `highwater consume`: prints records from topics. Reads all partitions, selected partitions, or the
 //! partitions assigned by a consumer group.
 //!
 //! Only records are written to stdout. The output is flushed whenever no further records are buffered.
@@ -6,18 +6,24 @@
 mod group;
 mod key;
 mod range;
+mod readers;
 mod record_decoder;
 mod record_printer;
 mod schema_list;
+mod tail;
+mod template;
 
+use std::collections::HashSet;
 use std::io::{self, BufWriter, Write};
 use std::pin::pin;
+use std::slice;
 use std::task::Poll;
 use std::time::Duration;
 
 use clap::Args;
-use highwater_client::{Client, ClientError, ConsumedBatch, Consumer, ConsumerConfig, StartPosition, Table};
+use highwater_client::{Client, ConsumerConfig, StartPosition, Table};
 use highwater_types::PartitionIndex;
+use highwater_types::time_text::parse_duration;
 
 use crate::args::OutputFormat;
 use crate::error::CliError;
@@ -25,14 +31,14 @@ use crate::examples;
 use crate::output::{StdoutWatch, warn_of_held_back};
 use crate::retry_notice::RetryNotice;
 use crate::runtime::Command;
-use range::{StartPoint, StopConditions};
+use range::StartPoint;
+use readers::Readers;
 use record_decoder::{MapEntriesArg, RecordDecoder};
 use record_printer::RecordPrinter;
+use tail::Tail;
 
 pub use record_printer::JsonRecord;
 
-/// Maximum age of the topic's metadata. New partitions are discovered within this time.
-const METADATA_AGE_MAX: Duration = Duration::from_secs(5);
 /// Size of the stdout buffer.
 const BUFFER_BYTES: usize = 256 << 10;
 
@@ -40,6 +46,8 @@ const BUFFER_BYTES: usize = 256 << 10;
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
     "highwater consume orders                                 # new records, until Ctrl-C",
+    "highwater consume orders --tail 10                       # the newest ten records",
+    "highwater consume orders refunds -f '%t %p/%o %k: %v'    # two topics, with a template",
     "highwater consume orders --from -10 --until-end          # the last ten records of each partition",
     "highwater consume orders --from -1h --format json",
     "highwater consume orders --from 2026-01-31T12:00 --to 2026-01-31T13:00",
@@ -50,8 +58,9 @@ const BUFFER_BYTES: usize = 256 << 10;
     "highwater consume pictures --format raw --from 7 -n 1 > one.png",
 ))]
 pub struct ConsumeArgs {
-    /// The topic to read
-    topic: String,
+    /// The topics to read
+    #[arg(required = true, value_name = "TOPIC")]
+    topics: Vec<String>,
     /// Where to start: earliest, latest, an offset (17), a time (2026-01-31T12:00 in UTC, or milliseconds since
     /// 1970), an age (-1h), or a number of records before the end of each partition (-10). With --group, this
     /// applies only to partitions for which the group has no committed offset [default: latest; earliest with
@@ -70,6 +79,9 @@ pub struct ConsumeArgs {
     /// --output json
     #[arg(long, requires = "key", conflicts_with_all = ["from", "to", "count"])]
     latest: bool,
+    /// Print the newest N records of all partitions and topics together, oldest first, and stop
+    #[arg(long, value_name = "N", conflicts_with_all = ["group", "key", "table", "from", "to", "count"])]
+    tail: Option<u64>,
     /// Stop after this many records
     #[arg(long, short = 'n', value_name = "N")]
     count: Option<u64>,
@@ -84,7 +96,7 @@ pub struct ConsumeArgs {
     #[arg(long, conflicts_with_all = ["group", "from", "to", "count"])]
     table: bool,
     /// How long to retry while a node is unreachable (for example, 30s). With --group, there is no time limit
-    #[arg(long, conflicts_with = "group", default_value = "2m", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, conflicts_with = "group", default_value = "2m", value_name = "DURATION", value_parser = parse_duration)]
     retry_for: Duration,
     /// Print keys and values that name a schema of the registry as JSON. Others are printed unchanged, with the
     /// reason on stderr, or in the object with --format json
@@ -103,6 +115,11 @@ impl ConsumeArgs {
     pub fn reads_key_to_end(&self) -> bool {
         self.key.is_some() && (self.latest || self.until_end) && self.count.is_none() && self.to.is_none()
     }
+
+    /// Returns the topic of `--key` and `--table`, which take only one.
+    fn topic(&self) -> &str {
+        &self.topics[0]
+    }
 }
 
 /// Prints records until the requested end, or until Ctrl-C.
@@ -111,15 +128,24 @@ pub fn run(args: ConsumeArgs, client: &Client, format: OutputFormat) -> Command<
 }
 
 async fn consume(mut args: ConsumeArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    args.printer = args.printer.for_stdout()?;
+    let mut seen = HashSet::new();
+    args.topics = args
+        .topics
+        .iter()
+        .flat_map(|list| list.split(','))
+        .filter(|topic| seen.insert(*topic))
+        .map(str::to_owned)
+        .collect();
+    if args.topics.len() > 1 && (args.key.is_some() || args.table) {
+        return Err(CliError::Options { reason: "--key and --table read one topic" });
+    }
+    args.printer = args.printer.for_stdout(args.topics.len())?;
     if args.decode {
         let retry_for = args.membership.group.is_none().then_some(args.retry_for);
-        args.printer.decode_with(RecordDecoder::new(
-            client.admin(),
-            args.topic.clone(),
-            retry_for,
-            args.map_entries,
-        ));
+        for topic in &args.topics {
+            let decoder = RecordDecoder::new(client.admin(), topic.clone(), retry_for, args.map_entries);
+            args.printer.decode_with(topic, decoder);
+        }
     }
     if let Some(group) = args.membership.group.clone() {
         return group::run(args, group, client).await;
@@ -127,92 +153,74 @@ async fn consume(mut args: ConsumeArgs, client: &Client, format: OutputFormat) -
     if let Some(key) = args.key.clone() {
         return key::run(args, &key, client, format).await;
     }
-    let mut partitions: Vec<_> = args.partitions.iter().copied().map(PartitionIndex).collect();
     if args.table {
-        return print_table(args, &partitions, client).await;
+        return print_table(args, client).await;
     }
-    if partitions.is_empty() {
-        let topic = client.admin().describe_topic(&args.topic, false).await?;
-        partitions = topic.partitions.iter().map(|partition| PartitionIndex(partition.partition)).collect();
+    if let Some(records) = args.tail {
+        (args.from, args.until_end) = (Some(StartPoint::LastRecords(records)), true);
     }
-    let end_offsets = range::end_offsets(&args, &partitions, client).await?;
-    let mut stop = StopConditions { records_left: args.count, end_offsets };
-    let (start, start_offsets) = range::start_positions(&args, &partitions, client).await?;
-    let config = ConsumerConfig {
-        retry_for: Some(args.retry_for),
-        metadata_age_max: METADATA_AGE_MAX,
-        ..ConsumerConfig::starting_at(start)
-    };
-    // An empty list makes the consumer also read partitions that are added later. Such partitions have no end
-    // offset. If the command has to stop at end offsets, list the existing partitions instead.
-    let follows_new_partitions = args.partitions.is_empty() && stop.end_offsets.is_none();
-    let assigned = if follows_new_partitions { &[] } else { partitions.as_slice() };
-    let mut consumer = client.consumer(&args.topic, assigned, config).await?;
-    for (partition, offset) in start_offsets {
-        consumer.seek(partition, StartPosition::Offset(offset))?;
-    }
+    let readers = Readers::open(&args, client).await?;
     let mut out = BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock());
-    let printed = print_all(&mut consumer, &mut stop, &mut args.printer, &mut out).await;
+    let printed = print_all(readers, args.tail.map(Tail::new), &mut args.printer, &mut out).await;
     // Flush even after an error, so that all records read before the error are printed.
     out.flush()?;
     printed
 }
 
-async fn print_table(
-    args: ConsumeArgs,
-    partitions: &[PartitionIndex],
-    client: &Client,
-) -> Result<(), CliError> {
+async fn print_table(args: ConsumeArgs, client: &Client) -> Result<(), CliError> {
     let config = ConsumerConfig {
         retry_for: Some(args.retry_for),
         ..ConsumerConfig::starting_at(StartPosition::Earliest)
     };
-    let table = Table::load(client.consumer(&args.topic, partitions, config).await?).await?;
+    let partitions: Vec<_> = args.partitions.iter().copied().map(PartitionIndex).collect();
+    let topic = args.topic().to_owned();
+    let table = Table::load(client.consumer(&topic, &partitions, config).await?).await?;
     warn_of_held_back(table.held_back());
     let (mut printer, mut out) =
         (args.printer.with_keys(), BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock()));
     for row in table.records() {
-        printer.load_schemas(&mut out, row.partition, std::slice::from_ref(&row.record)).await?;
-        printer.print(&mut out, row.partition, &row.record)?;
+        printer.load_and_print(&mut out, &topic, row.partition, slice::from_ref(&row.record)).await?;
     }
     Ok(out.flush()?)
 }
 
+/// With `tail`, prints only what it has kept at the end.
 async fn print_all(
-    consumer: &mut Consumer,
-    stop: &mut StopConditions,
+    mut readers: Readers,
+    mut tail: Option<Tail>,
     printer: &mut RecordPrinter,
     out: &mut impl Write,
 ) -> Result<(), CliError> {
     let (mut retry_notice, stdout) = (RetryNotice::default(), StdoutWatch::start());
-    while !stop.are_reached() {
-        let batch = match next_buffered(consumer).await {
+    while !readers.are_done() {
+        let batch = match if_ready(readers.next_batch()).await {
             Some(batch) => batch,
             None => {
                 out.flush()?;
                 tokio::select! {
                     biased;
-                    batch = retry_notice.poll(consumer, Consumer::next_batch, Consumer::last_error) => batch,
+                    batch = retry_notice.poll(&mut readers, Readers::next_batch, Readers::last_error) => batch,
                     () = stdout.closed() => return Err(CliError::OutputClosed),
                 }
             }
         };
-        let Some(batch) = batch? else { break };
-        let records = stop.take(&batch);
-        printer.load_schemas(out, batch.partition, records).await?;
-        for record in records {
-            printer.print(out, batch.partition, record)?;
+        let Some((topic, batch)) = batch? else { continue };
+        match &mut tail {
+            Some(tail) => tail.add(&topic, batch.partition, &batch.records),
+            None => printer.load_and_print(out, &topic, batch.partition, &batch.records).await?,
         }
-        stop.advance(&batch);
+    }
+    for (topic, partition, record) in tail.into_iter().flat_map(Tail::into_records) {
+        printer.load_and_print(out, &topic, partition, slice::from_ref(&record)).await?;
     }
     Ok(())
 }
 
-/// Returns the next batch if it is already buffered.
-async fn next_buffered(consumer: &mut Consumer) -> Option<Result<Option<ConsumedBatch>, ClientError>> {
-    let mut next = pin!(consumer.next_batch());
-    std::future::poll_fn(|context| match next.as_mut().poll(context) {
-        Poll::Ready(batch) => Poll::Ready(Some(batch)),
+/// Returns the result of a future unless it has to wait.
+async fn if_ready<T>(future: impl Future<Output = T>) -> Option<T> {
+    let mut future = pin!(future);
+    std::future::poll_fn(|context| match future.as_mut().poll(context) {
+        Poll::Ready(result) => Poll::Ready(Some(result)),
         Poll::Pending => Poll::Ready(None),
     })
     .await

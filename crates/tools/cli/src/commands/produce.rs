@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use highwater_client::{Client, Compression, Offset, ProducerConfig};
+use highwater_types::time_text::parse_duration;
 
 use crate::args::OutputFormat;
 use crate::error::CliError;
@@ -69,7 +70,7 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
     /// How long to keep trying to deliver a record while nodes fail or restart (for example, 30s)
-    #[arg(long, default_value = "2m", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "2m", value_name = "DURATION", value_parser = parse_duration)]
     delivery_timeout: Duration,
     /// Batch compression: none, gzip, snappy, lz4 or zstd
     #[arg(long, default_value = "none", value_name = "CODEC", value_parser = parse_compression)]
@@ -82,7 +83,7 @@ pub struct ProduceArgs {
     #[arg(long, conflicts_with_all = ["rate", "print_acks"])]
     atomic: bool,
     /// With --atomic: write nothing if it takes longer than this. Readers wait this long if the command is killed
-    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = humantime::parse_duration, requires = "atomic")]
+    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = parse_duration, requires = "atomic")]
     transaction_timeout: Duration,
     /// On a keyed topic: write the whole input, unless its key has a record at or after this offset. The exit code
     /// is then 3. All records must have the same key. `consume --key` tells the offset

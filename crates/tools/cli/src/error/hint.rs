@@ -93,7 +93,19 @@ impl CliError {
                 "`highwater group list` shows all groups; with --topic, offsets are set even for partitions \
                  that have none"
             }
-            Self::IncompleteList { .. } => "`highwater cluster status` shows which nodes are down",
+            Self::NoSuchContext { .. } => {
+                "`highwater context list` shows all, and `highwater context add` adds one"
+            }
+            Self::NoTemporaryDirectory(_) => "name a writable directory in the variable TMPDIR",
+            Self::NoAnswer { url, .. } if !url.starts_with("https://") => {
+                "is the node running, and is this its HTTP port? From another machine, a node with TLS needs https://"
+            }
+            Self::NoAnswer { cause, .. } if cause.kind() == ErrorKind::InvalidData => {
+                "name the cluster's authority with --ca FILE, or use --profile FILE"
+            }
+            Self::IncompleteList { .. } | Self::LagUnknown { .. } => {
+                "`highwater cluster status` shows which nodes are down"
+            }
             Self::SingleNode { .. } | Self::PlainCluster { .. } => "choose another folder with --data",
             Self::NoCluster { .. } => {
                 "--data must name the folder of a cluster that `highwater dev --nodes 3` created"

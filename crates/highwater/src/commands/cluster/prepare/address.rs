@@ -63,6 +63,23 @@ impl Address {
         Self { host: host.to_owned(), port: self.port }
     }
 
+    /// Returns the addresses in the file of a node with this first address, by section and key.
+    pub(super) fn settings(&self) -> [(&'static str, &'static str, Self); 10] {
+        let listen = self.listening();
+        [
+            ("listen", "grpc", listen.clone()),
+            ("listen", "peer", listen.peer()),
+            ("listen", "http", listen.http()),
+            ("listen", "kafka", listen.kafka()),
+            ("listen", "amqp", listen.amqp()),
+            ("listen", "management", listen.with_port(MANAGEMENT_PORT)),
+            ("listen", "kafka_external", listen.kafka_external_listener()),
+            ("advertise", "grpc", self.clone()),
+            ("advertise", "peer", self.peer()),
+            ("advertise", "kafka", self.kafka()),
+        ]
+    }
+
     pub(super) fn peer(&self) -> Self {
         self.with_port(self.port + 1)
     }

@@ -6,7 +6,8 @@
 //! ├── ca.key          its private key, which no node needs; elsewhere with --authority
 //! ├── admin.toml      profile of the administrator
 //! ├── node-1.toml     configuration of node 1, with its certificate and private key
-//! ├── cluster.toml    arguments that later calls remember, if there are any
+//! ├── node-2.removed  that of a node after --remove
+//! ├── cluster.toml    arguments and former addresses that later calls remember, if there are any
 //! └── secret.yaml     with --kubernetes: admin.toml and the nodes' files
 //! ```
 
@@ -22,6 +23,7 @@ use highwater_types::text_file::bytes_as_utf8;
 pub(super) const ADMIN_FILE: &str = "admin.toml";
 const CERTIFICATE_FILE: &str = "ca.pem";
 const KEY_FILE: &str = "ca.key";
+const REMOVED: &str = "removed";
 
 pub(super) struct Folder {
     path: PathBuf,
@@ -56,16 +58,37 @@ impl Folder {
 
     /// Returns the ids of all nodes that have a file, in order.
     pub(super) fn node_ids(&self) -> Result<Vec<u64>, CliError> {
+        self.ids_of("toml")
+    }
+
+    /// Returns the ids of the nodes that were removed, in order.
+    pub(super) fn removed_ids(&self) -> Result<Vec<u64>, CliError> {
+        self.ids_of(REMOVED)
+    }
+
+    fn ids_of(&self, extension: &str) -> Result<Vec<u64>, CliError> {
+        let id = |path: &PathBuf| path.file_stem()?.to_str()?.strip_prefix("node-")?.parse().ok();
+        let mut ids: Vec<u64> = self.files(extension)?.iter().filter_map(id).collect();
+        ids.sort_unstable();
+        Ok(ids)
+    }
+
+    /// Returns the paths of the files with an extension, in order.
+    pub(super) fn files(&self, extension: &str) -> Result<Vec<PathBuf>, CliError> {
         let entries = match fs::read_dir(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.and_then(Iterator::collect::<io::Result<Vec<_>>>).map_err(failed(&self.path))?,
         };
-        let id = |entry: &fs::DirEntry| {
-            entry.file_name().to_str()?.strip_prefix("node-")?.strip_suffix(".toml")?.parse().ok()
-        };
-        let mut ids: Vec<u64> = entries.iter().filter_map(id).collect();
-        ids.sort_unstable();
-        Ok(ids)
+        let mut paths: Vec<PathBuf> = entries.iter().map(fs::DirEntry::path).collect();
+        paths.retain(|path| path.extension().is_some_and(|own| own == extension));
+        paths.sort();
+        Ok(paths)
+    }
+
+    /// Renames the file of a node, so that its edits are not lost, and its id is not given out again.
+    pub(super) fn retire(&self, name: &str) -> Result<(), CliError> {
+        let path = self.path.join(name);
+        fs::rename(&path, path.with_extension(REMOVED)).map_err(failed(&path))
     }
 
     /// Moves the authority's key to its own folder, if it is still among the other files. Returns whether it was.
@@ -114,12 +137,12 @@ impl Folder {
     }
 }
 
-fn failed(path: &Path) -> impl FnOnce(io::Error) -> CliError + use<> {
+pub(super) fn failed(path: &Path) -> impl FnOnce(io::Error) -> CliError + use<> {
     let path = path.to_owned();
     move |cause| CliError::Secrets { path, cause }
 }
 
-fn read(path: &Path) -> Result<String, CliError> {
+pub(super) fn read(path: &Path) -> Result<String, CliError> {
     let text = fs::read(path).and_then(|bytes| io::read_to_string(&*bytes_as_utf8(&bytes)));
     text.map_err(failed(path))
 }

@@ -1,7 +1,7 @@
 //! The text of a node's configuration. People edit it, so each change touches only its own lines.
 
 use highwater_server::{Authority, Issued};
-use toml::de::DeTable;
+use toml::de::{DeTable, DeValue};
 
 use super::address::Address;
 
@@ -69,22 +69,59 @@ impl NodeFile {
         self.set("advertise", "kafka_external", &external.kafka_from_outside())
     }
 
-    /// Replaces a value, or adds its line after the last one of its section.
+    /// Replaces the addresses of the old machine. One that was edited keeps its port, and its host unless that is the
+    /// old one.
+    pub(super) fn move_to(&mut self, old: &Address, new: &Address) -> Option<()> {
+        for ((section, key, before), (_, _, after)) in old.settings().into_iter().zip(new.settings()) {
+            match self.address(section, key) {
+                Some(own) if own.is_same(&before) => self.set(section, key, &after)?,
+                Some(own) if own.host == before.host => self.set(section, key, &after.with_port(own.port))?,
+                Some(own) if own.host == old.host => self.set(section, key, &new.with_port(own.port))?,
+                _ => {}
+            }
+        }
+        Some(())
+    }
+
+    /// Returns a list of the section `[cluster]`, which is empty if the file has none.
+    pub(super) fn cluster_list(&self, key: &str) -> Vec<String> {
+        let Ok(table) = DeTable::parse(&self.0) else { return Vec::new() };
+        let value = table.get_ref().get("cluster").and_then(|section| section.get_ref().as_table()?.get(key));
+        value.and_then(|value| texts(value.get_ref())).unwrap_or_default()
+    }
+
+    /// Leaves a file as it is if it has no section for the list.
+    pub(super) fn set_cluster_list(&mut self, key: &str, list: &[String]) {
+        let mut changed = self.clone();
+        if self.cluster_list(key) != list
+            && changed.set_text("cluster", key, &format!("{list:?}")).is_some()
+            && changed.cluster_list(key) == list
+        {
+            *self = changed;
+        }
+    }
+
     fn set(&mut self, section: &str, key: &str, address: &Address) -> Option<()> {
+        self.set_text(section, key, &format!("\"{address}\""))?;
+        // In an inline table or among dotted keys, the line would belong to another section.
+        self.address(section, key).filter(|found| found == address).map(drop)
+    }
+
+    /// Replaces a value, or adds its line after the last one of its section.
+    fn set_text(&mut self, section: &str, key: &str, text: &str) -> Option<()> {
         let (place, text) = {
             let table = DeTable::parse(&self.0).ok()?;
             let section = table.get_ref().get(section)?.get_ref().as_table()?;
             if let Some(value) = section.get(key) {
-                (value.span(), format!("\"{address}\""))
+                (value.span(), text.to_owned())
             } else {
                 let last = section.values().map(|value| value.span().end).max()?;
                 let next_line = last + self.0[last..].find('\n')? + 1;
-                (next_line..next_line, format!("{key} = \"{address}\"\n"))
+                (next_line..next_line, format!("{key} = {text}\n"))
             }
         };
         self.0.replace_range(place, &text);
-        // In an inline table or among dotted keys, the line would belong to another section.
-        self.address(section, key).filter(|found| found == address).map(drop)
+        Some(())
     }
 
     /// Returns whether the file still has the line that marks its certificates.
@@ -100,6 +137,14 @@ impl NodeFile {
             authority.certificate(),
             sections_after_tls(replaced)
         );
+    }
+}
+
+/// Reads a list of strings, or one string with commas.
+pub(super) fn texts(value: &DeValue<'_>) -> Option<Vec<String>> {
+    match value.as_str() {
+        Some(list) => Some(list.split(',').map(|text| text.trim().to_owned()).collect()),
+        None => value.as_array()?.iter().map(|text| text.get_ref().as_str().map(str::to_owned)).collect(),
     }
 }
 

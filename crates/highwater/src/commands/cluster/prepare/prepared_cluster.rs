@@ -1,6 +1,8 @@
 //! The nodes in a folder, and the changes that a call makes to them. Nothing is written before [`PreparedCluster::write`].
 
-use std::path::Path;
+mod membership;
+
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use highwater_cli::error::CliError;
@@ -11,6 +13,7 @@ use super::address::Address;
 use super::folder::{ADMIN_FILE, Folder};
 use super::kubernetes::Release;
 use super::node_file::NodeFile;
+use super::profile_file::ProfileFile;
 use super::shared_settings::SharedSettings;
 
 /// Name of the administrator, who has all permissions.
@@ -31,6 +34,14 @@ pub(super) struct PreparedCluster {
     /// Whether the administrator's profile must be written anew.
     is_admin_due: bool,
     needs_restart: bool,
+    /// The ids of the nodes that earlier calls have removed.
+    removed_ids: Vec<u64>,
+    /// The node that this call removes.
+    removed: Option<u64>,
+    /// Whether this call adds, moves or removes nodes of a cluster that was prepared before.
+    has_other_members: bool,
+    /// Those with new addresses.
+    profiles: Vec<ProfileFile>,
 }
 
 struct PreparedNode {
@@ -46,6 +57,10 @@ struct PreparedNode {
 pub(super) struct Written {
     /// Names of the files, each with its purpose.
     pub(super) files: Vec<(String, String)>,
+    /// The profiles that got new addresses, and nothing else.
+    pub(super) profiles: Vec<PathBuf>,
+    /// Whether there is any new certificate.
+    pub(super) has_issued: bool,
     pub(super) release: Option<Release>,
     /// Whether the cluster is new.
     pub(super) is_new: bool,
@@ -57,9 +72,25 @@ pub(super) struct Written {
     pub(super) has_moved_key: bool,
 }
 
+impl Written {
+    /// Returns the path of each file, with its purpose.
+    pub(super) fn paths(&self, folder: &Path) -> impl Iterator<Item = (String, &str)> {
+        let files = self
+            .files
+            .iter()
+            .map(move |(name, purpose)| (folder.join(name).display().to_string(), purpose.as_str()));
+        files.chain(
+            self.profiles
+                .iter()
+                .map(|path| (path.display().to_string(), "a profile, with the present addresses")),
+        )
+    }
+}
+
 impl PreparedCluster {
     pub(super) fn read(folder: &Folder) -> Result<Self, CliError> {
-        let mut cluster = Self { is_admin_due: !folder.has_admin(), ..Self::default() };
+        let mut cluster =
+            Self { is_admin_due: !folder.has_admin(), removed_ids: folder.removed_ids()?, ..Self::default() };
         if let Some(text) = folder.read(SHARED_FILE)? {
             let unreadable = || folder.refused(SHARED_FILE, "it is malformed; mend it, or delete it");
             cluster.shared = SharedSettings::parse(&text).ok_or_else(unreadable)?;
@@ -101,6 +132,7 @@ impl PreparedCluster {
     fn set_pods(&mut self, release: Release, pods: u64) {
         if let Some((_, before)) = self.shared.release.replace((release, pods)) {
             self.is_admin_due |= before != pods;
+            self.has_other_members |= before != pods;
             // The cluster has revoked the certificate of a node that it has removed.
             self.nodes
                 .iter_mut()
@@ -146,7 +178,8 @@ impl PreparedCluster {
 
     /// Returns the new id. `named` has all nodes of this call.
     fn add_node(&mut self, address: &Address, founds: bool, named: &[Address], data: &Path) -> u64 {
-        let id = self.nodes.last().map_or(1, |last| last.id + 1);
+        let id = self.nodes.last().map(|last| last.id).max(self.removed_ids.last().copied()).unwrap_or(0) + 1;
+        self.has_other_members |= !founds;
         // An odd number of voters: one more would not let the cluster survive any more failures.
         let voters = named.len().min(FIRST_VOTERS_MAX);
         let voters = &named[..voters - usize::from(voters.is_multiple_of(2))];
@@ -199,6 +232,9 @@ impl PreparedCluster {
         for (address, external) in addresses.iter().zip(external) {
             let node = self.nodes.iter_mut().find(|node| node.address.is_same(address)).expect("it was added");
             let before = node.file.clone();
+            let former =
+                before.address("advertise", "grpc_external").filter(|former| !former.is_same(external));
+            self.shared.former_external_addresses.extend(former.as_ref().map(ToString::to_string));
             node.file.set_external(address, external).ok_or_else(|| {
                 let name = file_name(node.id);
                 refused(format!(
@@ -256,26 +292,33 @@ impl PreparedCluster {
         let has_moved_key = folder.move_key()?;
         let (mut files, expires_at) = (Vec::new(), SystemTime::now() + DAY * days);
         let is_admin_due = self.is_admin_due || renews_admin;
+        let has_issued = is_admin_due || self.nodes.iter().any(|node| node.is_due);
         // A repeated call needs no key, which its owner may have taken away.
-        if is_admin_due || self.nodes.iter().any(|node| node.is_due) {
-            let authority = folder.authority()?;
-            for node in self.nodes.iter_mut().filter(|node| node.is_due) {
-                let issued = authority.issue_for_node(NodeId(node.id), &node.names(&self.shared), expires_at);
-                let issued = issued.map_err(|error| folder.refused(&file_name(node.id), &error.to_string()))?;
-                node.file.set_certificates(&authority, &issued);
-                folder.write(&file_name(node.id), &node.file.0)?;
-                files.push((file_name(node.id), format!("for {}", node.address.host)));
-            }
-            if is_admin_due {
-                let issued = authority.issue_for_user(ADMIN, expires_at);
-                let issued = issued.map_err(|error| folder.refused(ADMIN_FILE, &error.to_string()))?;
-                folder.write(ADMIN_FILE, &self.profile(&authority, &issued))?;
-                files.push((ADMIN_FILE.to_owned(), "for you".to_owned()));
-            }
-        }
+        let authority = has_issued.then(|| folder.authority()).transpose()?;
+        // First, so that a call that is interrupted and repeated still knows the former addresses.
         if self.shared != SharedSettings::default() || folder.read(SHARED_FILE)?.is_some() {
             folder.write(SHARED_FILE, &self.shared.text())?;
         }
+        let profiles =
+            std::mem::take(&mut self.profiles).into_iter().map(ProfileFile::write).collect::<Result<_, _>>()?;
+        for node in &mut self.nodes {
+            if let Some(authority) = authority.as_ref().filter(|_| node.is_due) {
+                let issued = authority.issue_for_node(NodeId(node.id), &node.names(&self.shared), expires_at);
+                let issued = issued.map_err(|error| folder.refused(&file_name(node.id), &error.to_string()))?;
+                node.file.set_certificates(authority, &issued);
+            }
+            if folder.write(&file_name(node.id), &node.file.0)? {
+                let change = if node.is_due { "" } else { ", with new seeds" };
+                files.push((file_name(node.id), format!("for {}{change}", node.address.host)));
+            }
+        }
+        if let Some(authority) = authority.as_ref().filter(|_| is_admin_due) {
+            let issued = authority.issue_for_user(ADMIN, expires_at);
+            let issued = issued.map_err(|error| folder.refused(ADMIN_FILE, &error.to_string()))?;
+            folder.write(ADMIN_FILE, &self.profile(authority, &issued))?;
+            files.push((ADMIN_FILE.to_owned(), "for you".to_owned()));
+        }
+        self.removed.map(|id| folder.retire(&file_name(id))).transpose()?;
         let release = self.shared.release.clone().map(|(release, _)| release);
         if let Some(release) = &release {
             let admin = (ADMIN_FILE.to_owned(), folder.read(ADMIN_FILE)?.unwrap_or_default());
@@ -286,6 +329,8 @@ impl PreparedCluster {
         }
         Ok(Written {
             files,
+            profiles,
+            has_issued,
             release,
             is_new: self.nodes.iter().all(|node| node.is_new),
             has_renewed: self.nodes.iter().any(|node| node.is_due && !node.is_new),

@@ -4,13 +4,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use highwater_cli::error::CliError;
-use highwater_client::Client;
+use highwater_client::v1::{AlterClusterSettingsRequest, ConfigEntry, ConfigSource};
+use highwater_client::{Admin, Client, ClientError};
 use highwater_server::BeforeReady;
 use highwater_storage::directory::layout::ADMIN_SOCKET;
-use highwater_types::{ErrorCode, LogThrottle};
+use highwater_types::dynamic_settings::CLUSTER_NAME;
+use highwater_types::{ClusterId, ErrorCode, LogThrottle};
 use tokio::time::{Instant, sleep};
 
-use super::document::refused;
+use super::document::{Problem, refused};
+use super::files::Files;
 use super::objects::Objects;
 use super::{execute, plan, read};
 
@@ -18,13 +21,28 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The objects of a file, which a node creates before it is ready.
-pub struct ApplyAtStart(Objects);
+pub struct ApplyAtStart {
+    objects: Objects,
+    left_out: Vec<PathBuf>,
+}
 
 impl ApplyAtStart {
     /// Fails on every problem that needs no cluster.
     pub fn read(path: &Path) -> Result<Self, CliError> {
-        let (objects, problems) = read::all(&[path.to_owned()]);
-        if problems.is_empty() { Ok(Self(objects)) } else { Err(refused(problems)) }
+        let files = Files::find(&[path.to_owned()], false);
+        let (objects, problems) = read::all(&files, read::Passwords::Read);
+        if problems.is_empty() {
+            Ok(Self { objects, left_out: files.left_out })
+        } else {
+            Err(refused(problems))
+        }
+    }
+
+    /// Names the subdirectories whose files are not read.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.left_out
+            .iter()
+            .map(|path| format!("apply.file leaves out the files in the subdirectory {}", path.display()))
     }
 
     /// Returns the work for the node with this data directory. It waits for the cluster without a timeout.
@@ -51,10 +69,7 @@ impl ApplyAtStart {
             (Client::connect([format!("unix:{}", socket.display())])?, LogThrottle::new(LOG_INTERVAL));
         loop {
             match self.create_missing(&client).await {
-                Ok(created) => {
-                    tracing::info!(created, "the objects of apply.file exist");
-                    return Ok(());
-                }
+                Ok(()) => return Ok(()),
                 Err(error) if !is_passing(&error) => return Err(error),
                 Err(error) if throttle.try_log(Instant::now()).is_some() => {
                     tracing::info!(%error, "the objects of apply.file wait for the cluster");
@@ -65,12 +80,47 @@ impl ApplyAtStart {
         }
     }
 
-    async fn create_missing(&self, client: &Client) -> Result<usize, CliError> {
-        let plan = plan::all(&self.0, plan::Scope::Missing, client).await?;
+    async fn create_missing(&self, client: &Client) -> Result<(), CliError> {
+        self.name_new_cluster(&client.admin()).await?;
+        // A cluster can be renamed at any time, and its nodes must still restart.
+        if let Some(Problem { place, message }) =
+            plan::other_clusters(&self.objects, &client.admin()).await?.pop()
+        {
+            tracing::warn!("apply.file creates nothing: {place}: {message}");
+            return Ok(());
+        }
+        let plan = plan::all(&self.objects, plan::Scope::Missing, client).await?;
         if !plan.problems.is_empty() {
             return Err(refused(plan.problems));
         }
-        execute::run(&plan.changes, client).await.map(|()| plan.changes.len())
+        execute::run(&plan.changes, client).await?;
+        tracing::info!(created = plan.changes.len(), "the objects of apply.file exist");
+        Ok(())
+    }
+
+    /// Gives the file's name to a cluster that has neither a name nor a topic. Nobody else could before its first start.
+    async fn name_new_cluster(&self, admin: &Admin) -> Result<(), ClientError> {
+        let Some((_, name)) =
+            self.objects.clusters.first().filter(|(_, name)| name.parse::<ClusterId>().is_err())
+        else {
+            return Ok(());
+        };
+        let is_name =
+            |setting: &ConfigEntry| setting.name == CLUSTER_NAME && setting.source() == ConfigSource::Cluster;
+        if !admin.list_topics("", false).await?.is_empty()
+            || admin.cluster_settings().await?.iter().any(is_name)
+        {
+            return Ok(());
+        }
+        let set = [(CLUSTER_NAME.to_owned(), name.clone())].into();
+        match admin.alter_cluster_settings(AlterClusterSettingsRequest { set, reset: Vec::new() }).await {
+            Err(error) if error.is_retriable() || error.code() == Some(ErrorCode::Timeout) => {
+                return Err(error);
+            }
+            Err(error) => tracing::warn!(%error, "the cluster cannot take its name from apply.file"),
+            Ok(_) => tracing::info!(name, "the cluster has taken its name from apply.file"),
+        }
+        Ok(())
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_access::plain_user;
 use highwater_client::v1::quota::Entity;
 use highwater_client::v1::{ConfigEntry, ConfigSource, CreateQueueRequest, TopicDescription};
 use highwater_client::{Admin, Client, ClientError};
@@ -34,7 +35,8 @@ pub(super) struct Queue {
 #[derive(Default)]
 pub(super) struct CurrentUser {
     pub(super) has_password: bool,
-    pub(super) rules: BTreeSet<Rule>,
+    /// Each with the spellings of the user under which it is stored: `carol`, `User:carol`, or both.
+    pub(super) rules: BTreeMap<Rule, Vec<String>>,
     pub(super) quota: Limits,
 }
 
@@ -155,13 +157,24 @@ impl Current {
             self.users.entry(name).or_default().has_password = true;
         }
         for rule in admin.list_access_rules().await? {
-            self.users.entry(rule.user.clone()).or_default().rules.insert(Rule::of(&rule));
+            let user = self.users.entry(plain_user(&rule.user).to_owned()).or_default();
+            user.rules.entry(Rule::of(&rule)).or_default().push(rule.user);
         }
         for quota in admin.list_quotas().await? {
             let limits =
                 Limits { produce: quota.produce_bytes_per_second(), consume: quota.consume_bytes_per_second() };
             match quota.entity {
-                Some(Entity::User(name)) => self.users.entry(name).or_default().quota = limits,
+                Some(Entity::User(name)) => {
+                    let quota = &mut self.users.entry(plain_user(&name).to_owned()).or_default().quota;
+                    // As on the nodes, a limit under the plain name takes precedence.
+                    let (first, second) =
+                        if plain_user(&name) == name { (limits, *quota) } else { (*quota, limits) };
+                    let merged = |first, second| if first > 0 { first } else { second };
+                    *quota = Limits {
+                        produce: merged(first.produce, second.produce),
+                        consume: merged(first.consume, second.consume),
+                    };
+                }
                 Some(Entity::ClientId(name)) => _ = self.client_ids.insert(name, limits),
                 None => {}
             }

@@ -31,9 +31,12 @@ pub(super) struct Problem {
 
 /// Lists the problems in the order of their lines.
 pub(super) fn refused(mut problems: Vec<Problem>) -> CliError {
+    /// A file of another format has a problem in each line.
+    const LISTED_MAX: usize = 200;
     problems.sort();
+    let more = (problems.len() > LISTED_MAX).then(|| format!("and {} more", problems.len() - LISTED_MAX));
     let line = |Problem { place, message }| escaped(&format!("{place}: {message}")).to_string();
-    CliError::FilesRefused { problems: problems.into_iter().map(line).collect() }
+    CliError::FilesRefused { problems: problems.into_iter().take(LISTED_MAX).map(line).chain(more).collect() }
 }
 
 pub(super) struct Document {
@@ -98,6 +101,10 @@ impl<'a> Field<'a> {
     pub(super) fn reject<T>(self, message: impl fmt::Display) -> Option<T> {
         self.document.reject(self.position, message.to_string());
         None
+    }
+
+    pub(super) fn with_key(self, key: &'a str) -> Self {
+        Self { key, ..self }
     }
 
     pub(super) fn is_table(self) -> bool {

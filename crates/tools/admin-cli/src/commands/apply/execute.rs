@@ -8,6 +8,7 @@ use highwater_client::{Admin, Client, ClientError, v1};
 use highwater_types::ErrorCode;
 
 use super::change::{Change, Step};
+use crate::commands::quota::set_quota;
 
 /// A call mostly waits for a commit, which concurrent ones share.
 pub(super) const CALLS_AT_ONCE: usize = 32;
@@ -81,7 +82,7 @@ async fn call_for(
         Step::CreateQueue { request, .. } => admin.create_queue(request.clone()).await.map(drop),
         Step::AlterQueue(request) => admin.alter_queue(request.clone()).await,
         Step::ChangeRules { .. } => unreachable!("all rules change together"),
-        Step::SetQuota(quota) => admin.set_quota(quota.clone()).await,
+        Step::SetQuota(quota) => set_quota(admin, quota.clone()).await,
         Step::SetPassword(password) => admin.set_user(name, password).await,
         Step::DeleteUser => admin.delete_user(name).await,
         Step::DeleteQueue => admin.delete_queue(name).await,

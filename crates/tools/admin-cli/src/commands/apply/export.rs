@@ -30,7 +30,7 @@ pub(super) fn text(current: &Current) -> String {
         section("queues", name, set.collect());
     }
     for (name, user) in &current.users {
-        let (denied, allowed): (Vec<&Rule>, Vec<&Rule>) = user.rules.iter().partition(|rule| rule.deny);
+        let (denied, allowed): (Vec<&Rule>, Vec<&Rule>) = user.rules.keys().partition(|rule| rule.deny);
         let password =
             if user.has_password { "# Has a password: add password_file or password_env.\n" } else { "" };
         section(

@@ -7,7 +7,7 @@ mod users;
 use futures_util::{StreamExt as _, stream};
 use highwater_cli::error::CliError;
 use highwater_client::v1::{AddPartitionsRequest, AlterTopicConfigsRequest, CreateTopicRequest};
-use highwater_client::{Admin, Client, ClientError};
+use highwater_client::{Admin, Client, ClientError, ErrorCode};
 
 use super::change::{Action, Change, Step};
 use super::current::Current;
@@ -19,6 +19,8 @@ use super::objects::Objects;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     Everything,
+    /// The same, for a caller who may have no right to make the changes.
+    Preview,
     /// Existing objects stay as they are.
     Missing,
 }
@@ -32,27 +34,43 @@ pub(super) struct Plan {
 
 pub(super) async fn all(objects: &Objects, scope: Scope, client: &Client) -> Result<Plan, CliError> {
     let (mut plan, admin) = (Plan::default(), client.admin());
-    if !objects.clusters.is_empty() {
-        let status = admin.cluster_status().await?;
-        let (name, id) = (&status.cluster_name, &status.cluster_id);
-        for (place, wanted) in objects.clusters.iter().filter(|(_, wanted)| wanted != name && wanted != id) {
-            plan.refuse(place, format!(
-                "the file is for the cluster {wanted}, but this is {name}; `highwater cluster set cluster.name=NAME` names one"
-            ));
-        }
-        if !plan.problems.is_empty() {
-            return Ok(plan);
-        }
+    plan.problems = other_clusters(objects, &admin).await?;
+    if !plan.problems.is_empty() {
+        return Ok(plan);
     }
     let current = Current::of(objects, client).await?;
     topics::plan(objects, &current, scope, &admin, &mut plan).await?;
     queues::plan(objects, &current, scope, &mut plan);
     users::plan(objects, &current, scope, &admin, &mut plan).await?;
     plan.changes.retain(|change| {
-        !change.steps.is_empty() && (scope == Scope::Everything || change.action == Action::Create)
+        !change.steps.is_empty() && (scope != Scope::Missing || change.action == Action::Create)
     });
     plan.validate(scope, &admin).await?;
     Ok(plan)
+}
+
+/// Returns a problem for each file that names another cluster.
+pub(super) async fn other_clusters(objects: &Objects, admin: &Admin) -> Result<Vec<Problem>, ClientError> {
+    if objects.clusters.is_empty() {
+        return Ok(Vec::new());
+    }
+    let status = admin.cluster_status().await?;
+    let (name, id) = (&status.cluster_name, &status.cluster_id);
+    let others = objects.clusters.iter().filter(|(_, wanted)| wanted != name && wanted != id);
+    let problems = others.map(|(place, wanted)| Problem {
+        place: place.clone(),
+        message: format!(
+            "the file is for the cluster {wanted}, but this is {name}; `highwater cluster set cluster.name=NAME` names one"
+        ),
+    });
+    Ok(problems.collect())
+}
+
+impl Scope {
+    /// Returns whether a plan goes on without the answer that an error stands for.
+    pub(super) fn does_without(self, error: &ClientError) -> bool {
+        self == Self::Preview && error.code() == Some(ErrorCode::AccessDenied)
+    }
 }
 
 impl Plan {
@@ -68,6 +86,7 @@ impl Plan {
         let mut tries = stream::iter(tries).buffer_unordered(CALLS_AT_ONCE);
         while let Some((Change { kind, name, place, .. }, tried)) = tries.next().await {
             match tried {
+                Err(error) if scope.does_without(&error) => {}
                 Err(error @ ClientError::Api(_)) if !error.is_retriable() => {
                     let (object, cause) = (format!("{kind} {name}: "), error.to_string());
                     let message = if cause.starts_with(&object) { cause } else { object + &cause };

@@ -1,93 +1,89 @@
 //! Reads the files, and finds all problems that need no cluster. Only objects without a problem are returned.
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read as _};
-use std::path::{Path, PathBuf};
-use std::{env, fs};
+use std::path::Path;
+use std::{env, io};
 
-use highwater_access::AddressRange;
+use highwater_access::{AddressRange, plain_user};
 use highwater_cli::args::{config, parse_bytes};
 use highwater_client::v1::{AccessOperation, CreateQueueRequest, ResourceKind};
-use highwater_types::limits::{ACCESS_NAME_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX, ROUTING_NAME_BYTES_MAX};
-use highwater_types::text_file::bytes_as_utf8;
+use highwater_types::limits::{
+    ACCESS_NAME_BYTES_MAX, PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX, ROUTING_NAME_BYTES_MAX,
+};
+use highwater_types::time_text::parse_duration;
 use highwater_types::topic_config::Setting;
 use highwater_types::{ConfigOverrides, TopicName};
 
 use super::document::{Document, Field, Place, Problem};
+use super::files::{Files, contents};
 use super::objects::{
     Limits, Listed, OVERFLOWS, Objects, RESOURCES, Rule, Topic, User, has_routing_length, is_queue_name,
     may_take_dead_letters,
 };
 use crate::commands::acl::access_rule;
 
-/// All objects that a cluster can have fit into it.
-const FILE_BYTES_MAX: u64 = 64 << 20;
+/// Whether the files and variables with passwords are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Passwords {
+    Read,
+    /// Each is empty, for a caller who may not compare them.
+    Skipped,
+}
 
-pub(super) fn all(paths: &[PathBuf]) -> (Objects, Vec<Problem>) {
-    let (mut objects, mut problems, mut seen) = (Objects::default(), Vec::new(), BTreeSet::new());
-    let unreadable = |path: &Path, error: io::Error| Problem {
+pub(super) fn all(files: &Files, passwords: Passwords) -> (Objects, Vec<Problem>) {
+    let problem = |path: &Path, message| Problem {
         place: Place { file: path.display().to_string().into(), line: 0 },
-        message: format!("cannot be read: {error}"),
+        message,
     };
-    for path in paths {
-        let files = files_in(path).map_err(|error| problems.push(unreadable(path, error))).unwrap_or_default();
-        // A file that is named twice is no conflict.
-        for file in files
-            .into_iter()
-            .filter(|file| seen.insert(fs::canonicalize(file).unwrap_or_else(|_| file.clone())))
+    let unreadable = |path: &Path, error: &io::Error| problem(path, format!("cannot be read: {error}"));
+    let mut problems: Vec<_> = files.unreadable.iter().map(|(path, error)| unreadable(path, error)).collect();
+    let mut objects = Objects::default();
+    for file in &files.paths {
+        match contents(file) {
+            Ok(bytes) => problems.extend(read_file(file, &bytes, passwords, &mut objects)),
+            Err(error) => problems.push(unreadable(file, &error)),
+        }
+        // The cluster would say so too, but only after a call for each topic.
+        let topics = objects.topics.values().filter_map(|listed| listed.wanted.as_ref());
+        if topics.map(|topic| u64::from(topic.partitions.unwrap_or(1))).sum::<u64>()
+            > PARTITIONS_PER_CLUSTER_MAX.into()
         {
-            match contents(&file) {
-                Ok(bytes) => problems.extend(read_file(&file, &bytes, &mut objects)),
-                Err(error) => problems.push(unreadable(&file, error)),
-            }
+            let message = format!(
+                "the topics have more than the {PARTITIONS_PER_CLUSTER_MAX} partitions that a cluster can have"
+            );
+            problems.push(problem(file, message));
+            return (Objects::default(), problems);
         }
     }
     (objects, problems)
 }
 
-/// Leaves out hidden files, such as those of editors and of Kubernetes, and other directories.
-fn files_in(path: &Path) -> io::Result<Vec<PathBuf>> {
-    if !path.is_dir() {
-        return Ok(vec![path.to_owned()]);
-    }
-    let mut files = fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
-    files.retain(|file| {
-        let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-        name.ends_with(".toml") && !name.starts_with('.')
-    });
-    files.sort();
-    if files.is_empty() {
-        Err(io::Error::other("the directory has no file that ends with .toml"))
-    } else {
-        Ok(files)
-    }
-}
-
-fn contents(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    if fs::File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
-        return Err(io::Error::other(format!("it is larger than {} MiB", FILE_BYTES_MAX >> 20)));
-    }
-    Ok(bytes_as_utf8(&bytes).into_owned())
-}
-
-fn read_file(path: &Path, bytes: &[u8], objects: &mut Objects) -> Vec<Problem> {
+fn read_file(path: &Path, bytes: &[u8], passwords: Passwords, objects: &mut Objects) -> Vec<Problem> {
     let document = Document::new(path.display().to_string().into(), bytes);
     if let Some(parsed) = document.parse(bytes) {
         let [cluster, topics, queues, users, client_ids] =
             document.root(&parsed).keys(["cluster", "topics", "queues", "users", "client_ids"]);
         objects.clusters.extend(cluster.and_then(|field| Some((field.place(), field.text()?))));
-        list(topics, &mut objects.topics, topic);
-        list(queues, &mut objects.queues, queue);
-        list(users, &mut objects.users, |field| user(field, path.parent().unwrap_or(path)));
-        list(client_ids, &mut objects.client_ids, client_id);
+        list(entries(topics), &mut objects.topics, topic);
+        list(entries(queues), &mut objects.queues, queue);
+        let users = entries(users).map(|field| field.with_key(plain_user(field.key)));
+        list(users, &mut objects.users, |field| user(field, path.parent().unwrap_or(path), passwords));
+        list(entries(client_ids), &mut objects.client_ids, client_id);
     }
     document.into_problems()
 }
 
-fn list<T>(section: Option<Field<'_>>, all: &mut BTreeMap<String, Listed<T>>, read: impl Fn(Field<'_>) -> T) {
-    for field in section.into_iter().flat_map(Field::entries) {
+fn entries(section: Option<Field<'_>>) -> impl Iterator<Item = Field<'_>> {
+    section.into_iter().flat_map(Field::entries)
+}
+
+fn list<'a, T>(
+    fields: impl Iterator<Item = Field<'a>>,
+    all: &mut BTreeMap<String, Listed<T>>,
+    read: impl Fn(Field<'_>) -> T,
+) {
+    for field in fields {
         let problems = field.document.problem_count();
         let object = read(field);
         let entries = if field.is_table() { field.entries() } else { Vec::new() };
@@ -134,7 +130,7 @@ fn read_config(table: Field<'_>, prefix: &str, all: &mut ConfigOverrides) {
             continue;
         }
         let value = field.text().and_then(|text| {
-            let text = config::plain_value(&name, &text);
+            let text = config::plain_value(&name, &text).map_or_else(|error| field.reject(error), Some)?;
             Setting::find(&name)
                 .and_then(|setting| setting.canonical(&text))
                 .map_or_else(|error| field.reject(error), Some)
@@ -196,7 +192,7 @@ fn queue(field: Field<'_>) -> CreateQueueRequest {
 }
 
 /// `directory` is that of the file.
-fn user(field: Field<'_>, directory: &Path) -> User {
+fn user(field: Field<'_>, directory: &Path, passwords: Passwords) -> User {
     check_access_name(field, field.key);
     let [file, variable, allow, deny, quota, _] =
         field.keys(["password_file", "password_env", "allow", "deny", "quota", "absent"]);
@@ -206,6 +202,7 @@ fn user(field: Field<'_>, directory: &Path) -> User {
             source.reject("* stands for all users, and has no password")
         }
         (Some(_), Some(variable)) => variable.reject("give either password_file or password_env"),
+        _ if passwords == Passwords::Skipped => Some(String::new()),
         (Some(file), None) => password(file, |name| io::read_to_string(&*contents(&directory.join(name))?)),
         (None, Some(variable)) => password(variable, |name| env::var(name).map_err(io::Error::other)),
     };
@@ -304,7 +301,6 @@ fn milliseconds(field: Field<'_>, min: u64) -> Option<u64> {
     } else {
         "a time with its unit, such as \"1h\""
     };
-    field.parse(takes, |text| {
-        u64::try_from(humantime::parse_duration(text).ok()?.as_millis()).ok().filter(|ms| *ms >= min)
-    })
+    field
+        .parse(takes, |text| u64::try_from(parse_duration(text).ok()?.as_millis()).ok().filter(|ms| *ms >= min))
 }

@@ -10,6 +10,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{bytes, print_json, print_text, say};
 use highwater_server::StorageUrl;
+use highwater_types::time_text::parse_duration;
 use serde_json::json;
 
 use crate::standby::{BucketCopy, CopyError, Round};
@@ -32,7 +33,7 @@ pub struct CopyArgs {
     #[arg(long)]
     follow: bool,
     /// How far back the copy keeps one point of each hour
-    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = parse_duration)]
     keep: Duration,
 }
 

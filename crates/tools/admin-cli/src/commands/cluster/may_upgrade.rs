@@ -10,6 +10,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{counted, print_json, print_text};
 use highwater_client::{Client, ClientConfig};
+use highwater_types::time_text::parse_duration;
 use serde_json::json;
 use tokio::net::lookup_host;
 
@@ -26,7 +27,7 @@ pub struct MayUpgradeArgs {
     #[arg(long)]
     if_exists: bool,
     /// Wait up to this time for nodes that are down or behind
-    #[arg(long, default_value = "30s", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "30s", value_name = "DURATION", value_parser = parse_duration)]
     timeout: Duration,
 }
 
@@ -62,7 +63,13 @@ pub async fn run(
 async fn any_may_exist(servers: &[String]) -> bool {
     for server in servers {
         let address = server.rsplit_once("//").map_or(server.as_str(), |(_, address)| address);
-        if address.starts_with("unix:")
+        // The resolver also calls a malformed address an unknown name.
+        let is_name = |host: &str| {
+            !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+        };
+        if !address
+            .rsplit_once(':')
+            .is_some_and(|(host, _)| is_name(host) && host != "unix" && !is_numeric(host))
             || !lookup_host(address).await.is_err_and(|error| is_unknown_name(&error))
         {
             return true;
@@ -71,10 +78,15 @@ async fn any_may_exist(servers: &[String]) -> bool {
     false
 }
 
-/// During an outage of DNS, a cluster may exist although no name resolves. Only the text of the error tells.
+fn is_numeric(host: &str) -> bool {
+    host.chars().all(|c| c.is_ascii_digit() || c == '.')
+}
+
+/// During an outage of DNS, or while a name has no address, a cluster may exist although no name resolves. Only the text
+/// of the error tells.
 fn is_unknown_name(error: &io::Error) -> bool {
-    // What glibc, musl and macOS say for EAI_NONAME and EAI_NODATA.
-    let texts = ["not known", "No address associated", "does not resolve", "no usable address"];
+    // What glibc, musl and macOS say for EAI_NONAME.
+    let texts = ["not known", "does not resolve"];
     texts.iter().any(|text| error.to_string().contains(text))
 }
 
@@ -100,6 +112,8 @@ mod tests {
             ("Name does not resolve", true),
             ("Temporary failure in name resolution", false),
             ("Try again", false),
+            ("No address associated with hostname", false),
+            ("Name has no usable address", false),
         ] {
             let error = io::Error::other(format!("failed to lookup address information: {text}"));
             assert_eq!(is_unknown_name(&error), is_unknown, "{text}");

@@ -8,6 +8,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{Screen, print_json, print_text};
 use highwater_client::Client;
+use highwater_types::time_text::parse_duration;
 
 use crate::views::{ClusterStatus, render_status};
 use crate::wait::{PollResult, Wait};
@@ -25,7 +26,7 @@ pub struct StatusArgs {
     #[arg(long, value_enum, value_name = "STATE")]
     wait: Option<AwaitedState>,
     /// How long to wait for an answer, or for the state given with --wait
-    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = parse_duration)]
     timeout: Duration,
 }
 

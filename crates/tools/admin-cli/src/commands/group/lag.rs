@@ -9,10 +9,12 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{Screen, print_json, print_text, say};
 use highwater_client::{Client, ClientError};
+use highwater_types::time_text::parse_duration;
 use highwater_types::{Clock as _, ErrorCode, SystemClock};
 use serde::Serialize;
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::lag_limits::LagLimits;
 use super::time_lag::describe_with_time_lag;
 use super::{check_complete, say_no_groups};
 use crate::views::{GroupPartitionView, GroupStateView, GroupView, LagView, lag_table};
@@ -21,6 +23,7 @@ use crate::views::{GroupPartitionView, GroupStateView, GroupView, LagView, lag_t
 #[command(after_help = examples!(
     "highwater group lag --watch                              # all groups, updated every 2 seconds",
     "highwater group lag billing                              # one group with its partitions",
+    "highwater group lag billing --max-time 5m                # a check for monitoring",
 ))]
 pub struct LagArgs {
     /// Show only this group, with its partitions [default: show all groups]
@@ -32,6 +35,8 @@ pub struct LagArgs {
     /// Time between updates, at least 100ms
     #[arg(long, requires = "watch", default_value = "2s", value_name = "DURATION", value_parser = parse_interval)]
     interval: Duration,
+    #[command(flatten)]
+    limits: LagLimits,
 }
 
 #[derive(Debug, Serialize)]
@@ -69,7 +74,8 @@ pub(super) async fn run(args: LagArgs, client: &Client, format: OutputFormat) ->
         OutputFormat::Table if fetched.groups.is_empty() => say_no_groups(""),
         OutputFormat::Table => print_text(&text_of(one, &fetched.groups, &Screen::stdout()))?,
     }
-    check_complete(fetched.errors)
+    check_complete(fetched.errors)?;
+    args.limits.check(&fetched.groups)
 }
 
 async fn fetch(one: Option<&str>, client: &Client) -> Result<FetchedGroups, CliError> {
@@ -166,6 +172,6 @@ fn json_of(groups: &[GroupView]) -> Vec<GroupLag<'_>> {
 /// Parses an interval. Rejects short intervals, because frequent updates put load on every leader.
 fn parse_interval(text: &str) -> Result<Duration, String> {
     const INTERVAL_MIN: Duration = Duration::from_millis(100);
-    let interval = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    let interval = parse_duration(text).map_err(|error| error.to_string())?;
     if interval < INTERVAL_MIN { Err("at least 100ms".to_owned()) } else { Ok(interval) }
 }

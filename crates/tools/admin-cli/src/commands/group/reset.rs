@@ -1,4 +1,4 @@
-//! `highwater group reset`: changes a group's committed offsets. Without `--execute`, it only shows the
+//! `highwater group reset` and `copy-offsets`: change a group's committed offsets. Without `--execute`, they only show the
 //! changes.
 
 mod target;
@@ -42,6 +42,38 @@ pub struct ResetArgs {
     execute: bool,
 }
 
+#[derive(Debug, Args)]
+#[command(after_help = examples!(
+    "highwater group copy-offsets billing billing-v2          # shows the changes",
+    "highwater group copy-offsets billing billing-v2 --execute",
+))]
+pub struct CopyArgs {
+    /// The group whose offsets are copied. It may have members
+    #[arg(value_name = "SOURCE")]
+    source_group: String,
+    /// The group that gets the offsets. It must have no members, and is created if necessary
+    #[arg(value_name = "TARGET")]
+    group: String,
+    /// Copy only the offsets for this topic
+    #[arg(long)]
+    topic: Option<String>,
+    /// Change the offsets instead of only showing the changes
+    #[arg(long)]
+    execute: bool,
+}
+
+impl CopyArgs {
+    pub(super) async fn into_reset(self, client: &Client) -> Result<ResetArgs, CliError> {
+        let Self { source_group, group, topic, execute } = self;
+        let mut offsets = committed(&source_group, client).await?;
+        offsets.retain(|(of, _), _| topic.as_ref().is_none_or(|topic| topic == of));
+        if offsets.is_empty() {
+            return Err(CliError::NoOffsetsToCopy { group: source_group, topic });
+        }
+        Ok(ResetArgs { group, to: ResetTarget::Copied(offsets), topic, partitions: Vec::new(), execute })
+    }
+}
+
 /// Committed offsets by topic and partition.
 type Committed = BTreeMap<(String, u32), i64>;
 
@@ -51,9 +83,10 @@ pub(super) async fn run(args: ResetArgs, client: &Client, format: OutputFormat) 
         return Err(CliError::GroupInUse { group: args.group, members });
     }
     let committed = committed(&args.group, client).await?;
-    let topics: BTreeSet<&str> = match &args.topic {
-        Some(topic) => [topic.as_str()].into(),
-        None => committed.keys().map(|(topic, _)| topic.as_str()).collect(),
+    let topics: BTreeSet<&str> = match (&args.topic, &args.to) {
+        (Some(topic), _) => [topic.as_str()].into(),
+        (None, ResetTarget::Copied(offsets)) => offsets.keys().map(|(topic, _)| topic.as_str()).collect(),
+        (None, _) => committed.keys().map(|(topic, _)| topic.as_str()).collect(),
     };
     if topics.is_empty() {
         return Err(CliError::NoCommittedOffsets { group: args.group });
@@ -132,6 +165,7 @@ async fn changes(
             // If no record has this timestamp or a later one, the new offset is the end of the partition.
             ResetTarget::At(StartPosition::Time(_)) => Some(at_time.map_or(end, |offset| offset.0)),
             ResetTarget::By(records) => from.map(|from| from.saturating_add(records)),
+            ResetTarget::Copied(ref offsets) => offsets.get(&(topic.to_owned(), partition.0)).copied(),
         };
         let name = PartitionName { topic: topic.to_owned(), partition: partition.0 };
         OffsetChange::new(name, from, wanted, (start, end))

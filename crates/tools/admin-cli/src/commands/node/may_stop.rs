@@ -7,6 +7,7 @@ use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::output::{print_json, print_text};
 use highwater_client::Client;
+use highwater_types::time_text::parse_duration;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -23,7 +24,7 @@ pub struct MayStopArgs {
     #[arg(value_name = "NODE")]
     node: Option<u64>,
     /// Wait up to this time until the node may stop, such as 90s or 5m [default: 5s]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     timeout: Option<Duration>,
 }
 

@@ -7,6 +7,7 @@ use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::output::{counted, print_json, print_text};
 use highwater_client::{Client, ClientConfig};
+use highwater_types::time_text::parse_duration;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -19,7 +20,7 @@ const HAND_OVER_TIME: Duration = Duration::from_secs(20);
 #[derive(Debug, Args)]
 pub struct PrepareStopArgs {
     /// Give up after this time, such as 90s or 5m
-    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = parse_duration)]
     timeout: Duration,
 }
 

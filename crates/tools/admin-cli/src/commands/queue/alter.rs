@@ -8,6 +8,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{escaped, print_json, print_text};
 use highwater_client::{Client, QueueChange};
+use highwater_types::time_text::parse_duration;
 use serde_json::json;
 
 use super::limits::{Overflow, parse_size};
@@ -32,7 +33,7 @@ pub(crate) struct AlterArgs {
     #[arg(long, group = "change", value_name = "N", value_parser = or_none(str::parse::<u32>))]
     delivery_limit: Option<Limit<u32>>,
     /// Reject messages that are older than this (for example, 1h); none for no limit
-    #[arg(long, group = "change", value_name = "DURATION", value_parser = or_none(humantime::parse_duration))]
+    #[arg(long, group = "change", value_name = "DURATION", value_parser = or_none(parse_duration))]
     message_ttl: Option<Limit<Duration>>,
     /// Maximum number of messages that wait for a consumer; none for no limit
     #[arg(long, group = "change", value_name = "N", value_parser = or_none(str::parse::<u64>))]

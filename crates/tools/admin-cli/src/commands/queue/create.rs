@@ -8,6 +8,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{escaped, print_json, print_text};
 use highwater_client::{Client, NewQueue};
+use highwater_types::time_text::parse_duration;
 use serde_json::json;
 
 use super::limits::{Overflow, parse_size};
@@ -28,7 +29,7 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "N")]
     delivery_limit: Option<u32>,
     /// Reject messages that are older than this (for example, 1h)
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     message_ttl: Option<Duration>,
     /// Maximum number of messages that wait for a consumer
     #[arg(long, value_name = "N")]
@@ -47,7 +48,7 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "SOURCE", conflicts_with = "max_priority", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     order_by: Option<String>,
     /// Delete the queue if nobody uses it for this time (for example, 1d)
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     expires: Option<Duration>,
 }
 

@@ -9,6 +9,7 @@ use highwater_cli::examples;
 use highwater_cli::output::{Screen, Table, bytes, counted, escaped, print_json, print_text, say, span};
 use highwater_client::Client;
 use highwater_client::v1::{QueueOverflow, QueuePolicy};
+use highwater_types::time_text::parse_duration;
 use serde_json::{Value, json};
 
 use super::command_in;
@@ -21,6 +22,7 @@ pub(crate) enum PolicyCommand {
     /// List all policies
     List,
     /// Delete policies. Their queues keep their own settings
+    #[command(after_help = examples!("highwater queue policy delete short-lived"))]
     Delete {
         /// Names of the policies
         #[arg(required = true, value_name = "POLICY")]
@@ -51,7 +53,7 @@ pub(crate) struct SetArgs {
     #[arg(long, group = "settings", value_name = "N")]
     delivery_limit: Option<u32>,
     /// Reject messages that are older than this (for example, 1h)
-    #[arg(long, group = "settings", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, group = "settings", value_name = "DURATION", value_parser = parse_duration)]
     message_ttl: Option<Duration>,
     /// Maximum number of messages that wait for a consumer, in each queue
     #[arg(long, group = "settings", value_name = "N")]

@@ -11,6 +11,7 @@ use highwater_cli::examples;
 use highwater_cli::output::{counted, escaped, print_json, print_text, say};
 use highwater_cli::retry_notice::RetryNotice;
 use highwater_client::{Client, ClientError, NewMessage, Queue};
+use highwater_types::time_text::parse_duration;
 use serde_json::json;
 
 /// Size of the stdin buffer. The lines in it are put with one request.
@@ -33,7 +34,7 @@ pub(crate) struct PutArgs {
     #[arg(long = "header", short = 'H', value_name = "NAME=VALUE", value_parser = parse_header)]
     headers: Vec<(String, String)>,
     /// Let consumers receive the messages only after this time (for example, 10m)
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     delay: Option<Duration>,
     /// Priority of the messages, if the queue was created with --max-priority
     #[arg(long, value_name = "N", default_value_t = 0)]
@@ -42,7 +43,7 @@ pub(crate) struct PutArgs {
     #[arg(long)]
     key: Option<String>,
     /// Time after which the messages expire (for example, 1h)
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     ttl: Option<Duration>,
 }
 

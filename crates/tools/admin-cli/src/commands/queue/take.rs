@@ -10,7 +10,7 @@ use highwater_cli::commands::consume::JsonRecord;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::interrupt::Interrupt;
-use highwater_cli::output::{StdoutWatch, escaped_bytes, warn_of_held_back};
+use highwater_cli::output::{StdoutWatch, escaped_bytes, say, warn_of_held_back};
 use highwater_client::{Client, ClientError, HeldMessage, QueueConsumer, QueueMessage};
 use serde::Serialize;
 use tokio::task::JoinSet;
@@ -73,7 +73,13 @@ pub(super) async fn run(args: TakeArgs, client: &Client, format: OutputFormat) -
                 None => break,
             },
             Some(finished) = finishing.join_next(), if !finishing.is_empty() => {
-                finished.unwrap_or(Err(ClientError::Closed))?;
+                match finished.unwrap_or(Err(ClientError::Closed)) {
+                    // A worker without an end outlives the restart of a node, and gets such a message again.
+                    Err(error @ ClientError::MessageOutcomeUnknown) if count.is_none() && !until_empty => {
+                        say(&format!("warning: {error}"));
+                    }
+                    finished => finished?,
+                }
                 continue;
             }
         };

@@ -20,6 +20,7 @@ pub enum HostCommand {
     List,
     /// Create a virtual host, or change the given settings of an existing one
     #[command(visible_alias = "create")]
+    #[command(after_help = examples!("highwater rabbitmq vhost set shop --max-queues 500"))]
     Set {
         /// Name of the virtual host
         name: String,
@@ -40,6 +41,7 @@ pub enum HostCommand {
         protected: Option<bool>,
     },
     /// Delete a virtual host with all its queues and messages, and close its connections
+    #[command(after_help = examples!("highwater rabbitmq vhost delete shop"))]
     Delete {
         /// Name of the virtual host
         name: String,
@@ -55,6 +57,9 @@ pub enum UserCommand {
     List,
     /// Create a user, or change the given settings of an existing one
     #[command(visible_alias = "create")]
+    #[command(after_help = examples!(
+        "highwater rabbitmq user set ada --password-file ada.password --tags management",
+    ))]
     Set {
         /// Name of the user
         name: String,
@@ -72,6 +77,7 @@ pub enum UserCommand {
         max_channels: Option<i64>,
     },
     /// Delete a user with its permissions
+    #[command(after_help = examples!("highwater rabbitmq user delete ada"))]
     Delete {
         /// Name of the user
         name: String,
@@ -81,6 +87,7 @@ pub enum UserCommand {
 #[derive(Debug, Subcommand)]
 pub enum PermissionCommand {
     /// List permissions
+    #[command(after_help = examples!("highwater rabbitmq permission list --vhost shop"))]
     List {
         /// Only those in this virtual host
         #[arg(long, value_name = "HOST")]
@@ -113,6 +120,7 @@ pub enum PermissionCommand {
         exchange: Option<String>,
     },
     /// Take a user's access to a virtual host away
+    #[command(after_help = examples!("highwater rabbitmq permission delete ada --vhost shop"))]
     Delete {
         /// Name of the user
         user: String,
@@ -128,6 +136,7 @@ pub enum PermissionCommand {
 #[derive(Debug, Subcommand)]
 pub enum PolicyCommand {
     /// List policies
+    #[command(after_help = examples!("highwater rabbitmq policy list --vhost shop"))]
     List {
         /// Only those of this virtual host
         #[arg(long, value_name = "HOST")]
@@ -160,6 +169,7 @@ pub enum PolicyCommand {
         operator: bool,
     },
     /// Delete a policy
+    #[command(after_help = examples!("highwater rabbitmq policy delete short-lived --vhost shop"))]
     Delete {
         /// Name of the policy
         name: String,

@@ -12,6 +12,7 @@ use highwater_cli::examples;
 use highwater_cli::interrupt::Interrupt;
 use highwater_cli::output::say;
 use highwater_client::{Admin, v1};
+use highwater_types::time_text::parse_duration;
 use prost::Message as _;
 use tokio::time::sleep;
 
@@ -39,7 +40,7 @@ pub struct ImportArgs {
     #[arg(long, conflicts_with_all = ["finish", "dry_run"])]
     follow: bool,
     /// The pause between two rounds of --follow
-    #[arg(long, requires = "follow", default_value = "5s", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, requires = "follow", default_value = "5s", value_name = "DURATION", value_parser = parse_duration)]
     interval: Duration,
     /// Copy what is left, compare both registries, and let the cluster accept new schemas
     #[arg(long)]

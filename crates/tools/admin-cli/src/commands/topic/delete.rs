@@ -3,7 +3,7 @@
 use clap::Args;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
-use highwater_cli::output::{bytes, counted, say};
+use highwater_cli::output::{bytes, counted, escaped, say};
 use highwater_client::{Client, v1};
 
 use crate::confirm::{confirm, is_typed};
@@ -31,7 +31,13 @@ pub(super) async fn run(args: DeleteArgs, client: &Client, format: OutputFormat)
     let first = args.names[0].clone();
     delete_by_name("topic", "name", args.names, format, async |name| {
         let request = v1::DeleteTopicRequest { topic: name.to_owned(), topic_id: String::new() };
-        client.admin().delete_topic(request).await.map(drop)
+        let queue =
+            client.admin().describe_topic(name, false).await.map(|topic| topic.queue).unwrap_or_default();
+        client.admin().delete_topic(request).await?;
+        if !queue.is_empty() {
+            say(&format!("warning: the queue {} is deleted with its topic", escaped(&queue)));
+        }
+        Ok(())
     })
     .await?;
     if is_typed()
@@ -54,8 +60,12 @@ fn contents(topic: &v1::TopicDescription) -> String {
     let transaction = if has_open { ", and an open transaction" } else { "" };
     let unknown =
         if known.len() < topic.partitions.len() { ", plus those of unavailable partitions" } else { "" };
+    let queue = match topic.queue.as_str() {
+        "" => String::new(),
+        queue => format!(", and the queue {}, which cannot be brought back", escaped(queue)),
+    };
     format!(
-        "  {}: {} with up to {} ({}){unknown}{transaction}",
+        "  {}: {} with up to {} ({}){unknown}{transaction}{queue}",
         topic.name,
         counted(topic.partitions.len() as u64, "partition"),
         counted(records, "record"),

@@ -14,6 +14,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{counted, print_json, print_text, say};
 use highwater_client::{Admin, Client, ClientError, Offset, PartitionIndex, v1};
+use highwater_types::time_text::parse_duration;
 use serde_json::json;
 
 use super::compact::Compaction;
@@ -35,7 +36,7 @@ pub struct EraseArgs {
     #[command(flatten)]
     keys: KeyArgs,
     /// Give up after this time, such as 90s or 5m [default: no limit]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     timeout: Option<Duration>,
 }
 

@@ -1,11 +1,13 @@
 //! `highwater user create`: creates a user, and prints or saves the login for the user's programs.
 
+use std::convert::Infallible;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use highwater_access::plain_user;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
@@ -29,6 +31,7 @@ const PASSWORD_LENGTH: usize = 26;
 ))]
 pub struct CreateArgs {
     /// Name of the user
+    #[arg(value_parser = |name: &str| Ok::<_, Infallible>(plain_user(name).to_owned()))]
     name: String,
     /// Allow reading a topic, or all topics with a prefix (for example, orders-*); may be repeated
     #[arg(long, value_name = "TOPIC")]

@@ -7,6 +7,7 @@ use clap::Args;
 use highwater_client::v1::OffsetPlace;
 use highwater_client::{Client, ClientConfig, ConsumerConfig, StartPosition};
 use highwater_types::Offset;
+use highwater_types::time_text::parse_duration;
 use tokio::task::JoinSet;
 
 use super::load_generator::{LoadGenerator, ProducerArgs};
@@ -29,7 +30,7 @@ pub struct ConsumeBenchArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     records: Option<u64>,
     /// Stop after this time, such as 30s or 5m
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     duration: Option<Duration>,
     /// Number of consumers. Each one has its own connections and reads all records
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use highwater_client::{Client, ClientConfig, Consumer, ConsumerConfig, StartPosition};
 use highwater_types::SystemRandom;
+use highwater_types::time_text::parse_duration;
 use tokio::time::timeout;
 
 use super::due_time_header::DueTimeHeader;
@@ -29,13 +30,13 @@ pub struct LatencyBenchArgs {
     #[arg(long, default_value_t = 1000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     rate: u64,
     /// Stop after this time, such as 30s or 5m [default: 10s, unless --records is given]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     duration: Option<Duration>,
     /// Stop after this many records
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     records: Option<u64>,
     /// How long a producer waits for more records before it sends a batch that is not full
-    #[arg(long, default_value = "0ms", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "0ms", value_name = "DURATION", value_parser = parse_duration)]
     linger: Duration,
     #[command(flatten)]
     producers: ProducerArgs,

@@ -17,6 +17,7 @@ use highwater_client::{
     TopicPartition,
 };
 use highwater_types::Offset;
+use highwater_types::time_text::parse_duration;
 use tokio::time::{sleep, timeout};
 
 use self::backlog::Backlog;
@@ -46,7 +47,7 @@ pub(super) struct GroupArgs {
     #[arg(long, requires = "group", value_name = "ID")]
     instance: Option<String>,
     /// How often to commit the offsets of printed records
-    #[arg(long, requires = "group", default_value = "1s", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, requires = "group", default_value = "1s", value_name = "DURATION", value_parser = parse_duration)]
     commit_interval: Duration,
 }
 
@@ -62,9 +63,6 @@ struct PrintingMember<'a> {
 }
 
 pub(super) async fn run(args: ConsumeArgs, group: String, client: &Client) -> Result<(), CliError> {
-    // Fail if the topic does not exist. Otherwise, the member would wait for the topic to be created, which
-    // never happens if the name is misspelled.
-    client.admin().describe_topic(&args.topic, false).await?;
     let start = match args.from {
         None => StartPosition::Earliest,
         Some(StartPoint::Position(start)) => start,
@@ -74,15 +72,18 @@ pub(super) async fn run(args: ConsumeArgs, group: String, client: &Client) -> Re
             });
         }
     };
-    check_start(&args.topic, start, &group, client).await?;
-    if args.until_end {
-        warn_of_quarantine(&args.topic, &selected_partitions(&args.topic, &[], client).await?, client).await?;
+    let mut backlogs = Vec::new();
+    for topic in &args.topics {
+        // Fail if the topic does not exist. Otherwise, the member would wait for the topic to be created, which
+        // never happens if the name is misspelled.
+        let partitions = selected_partitions(topic, &[], client).await?;
+        check_start(topic, start, &group, client).await?;
+        if args.until_end {
+            warn_of_quarantine(topic, &partitions, client).await?;
+            backlogs.push(Backlog::measure(client.admin(), group.clone(), topic.clone(), start).await?);
+        }
     }
-    let backlog = match args.until_end {
-        true => Some(Backlog::measure(client.admin(), group.clone(), args.topic.clone(), start).await?),
-        false => None,
-    };
-    if backlog.as_ref().is_some_and(Backlog::is_read) {
+    if args.until_end && backlogs.iter().all(Backlog::is_read) {
         say(&format!("group {group} has read all records"));
         return Ok(());
     }
@@ -91,7 +92,7 @@ pub(super) async fn run(args: ConsumeArgs, group: String, client: &Client) -> Re
         client_id: format!("highwater consume, process {}", std::process::id()),
         start,
         commit: CommitMode::OnNext { interval: args.membership.commit_interval },
-        ..GroupConsumerConfig::new(&group, [&args.topic])
+        ..GroupConsumerConfig::new(&group, &args.topics)
     };
     let printed = PrintedOffsets::default();
     let interrupt = Interrupt::start()?;
@@ -108,9 +109,11 @@ pub(super) async fn run(args: ConsumeArgs, group: String, client: &Client) -> Re
     };
     let mut out = BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock());
     let backlog_read = async {
-        match backlog {
-            Some(backlog) => backlog.wait_until_read(printed).await,
-            None => std::future::pending().await,
+        if backlogs.is_empty() {
+            std::future::pending::<()>().await;
+        }
+        for backlog in backlogs {
+            backlog.wait_until_read(printed).await;
         }
     };
     match member.print_all(&mut out, backlog_read).await {
@@ -145,14 +148,14 @@ impl PrintingMember<'_> {
             let records = take_counted(&batch.records, &mut self.records_left);
             tokio::select! {
                 biased;
-                loaded = self.printer.load_schemas(out, batch.partition, records) => loaded?,
+                loaded = self.printer.load_schemas(out, &batch.topic, batch.partition, records) => loaded?,
                 () = self.interrupt.wait() => {
                     let partition = TopicPartition::new(batch.topic, batch.partition);
                     return Ok(records.first().map(|unprinted| OffsetCommit::new(partition, unprinted.offset)));
                 }
             }
             for record in records {
-                self.printer.print(out, batch.partition, record)?;
+                self.printer.print(out, &batch.topic, batch.partition, record)?;
             }
             out.flush()?;
             let is_whole = records.len() == batch.records.len();

@@ -48,16 +48,20 @@ pub(super) async fn run(
             reason: "--from -N does not work with --key: use --latest, or --until-end and `tail`",
         });
     }
-    let topic = client.keyed_topic(&args.topic).await?.retry_for(QUIET_RETRY.min(args.retry_for));
+    let topic = client.keyed_topic(args.topic()).await?.retry_for(QUIET_RETRY.min(args.retry_for));
     let partition = topic.partition(key);
     // Without --to, the pages tell the end, and whether it is this key that a transaction holds back.
     let end_offsets = match args.to {
-        Some(_) => range::end_offsets(&args, &[partition], client).await?,
+        Some(_) => range::end_offsets(args.topic(), &args, &[partition], client).await?,
         None => None,
     };
     let watch = match args.latest {
         true => topic.watch_latest(key).await?,
-        false => topic.watch(key, range::start_positions(&args, &[partition], client).await?.0).await?,
+        false => {
+            let (start, _) = range::start_positions(args.topic(), &args, &[partition], client).await?;
+            range::note_start_at_end(&args);
+            topic.watch(key, start).await?
+        }
     };
     let mut pages = Pages { watch, partition, retry_for: args.retry_for, retry_notice: RetryNotice::default() };
     if args.latest || format == OutputFormat::Json {
@@ -73,7 +77,7 @@ pub(super) async fn run(
         };
         let (records, next_offset) = (std::mem::take(&mut page.records), page.next_offset);
         let batch = ConsumedBatch { partition, records, next_offset, high_watermark: next_offset };
-        print(&mut args.printer, &mut out, partition, stop.take(&batch)).await?;
+        print(&mut args.printer, &mut out, &args.topics[0], partition, stop.take(&batch)).await?;
         stop.advance(&batch);
         if page.is_at_end && args.until_end && args.to.is_none() && !stop.are_reached() {
             report_end(&page);
@@ -100,16 +104,16 @@ async fn print_whole(
     };
     let records = &records[if args.latest { records.len().saturating_sub(1) } else { 0 }..];
     if format == OutputFormat::Table {
-        print(&mut args.printer, &mut io::stdout().lock(), pages.partition, records).await?;
+        print(&mut args.printer, &mut io::stdout().lock(), &args.topics[0], pages.partition, records).await?;
         report_end(&last);
         return if records.is_empty() { Err(CliError::NoRecordOfKey { key: key.to_owned() }) } else { Ok(()) };
     }
     let mut lines = Vec::new();
-    print(&mut args.printer.with_json(), &mut lines, pages.partition, records).await?;
+    print(&mut args.printer.with_json(), &mut lines, &args.topics[0], pages.partition, records).await?;
     let records = serde_json::Deserializer::from_slice(&lines).into_iter().collect::<Result<_, _>>();
     warn_of_held_back(last.held_back);
     print_json(&JsonKey {
-        topic: &args.topic,
+        topic: &args.topics[0],
         partition: pages.partition.0,
         records: records.map_err(io::Error::from)?,
         next_offset: last.next_offset.0,
@@ -120,13 +124,11 @@ async fn print_whole(
 async fn print(
     printer: &mut RecordPrinter,
     out: &mut impl Write,
+    topic: &str,
     partition: PartitionIndex,
     records: &[Record],
 ) -> Result<(), CliError> {
-    printer.load_schemas(out, partition, records).await?;
-    for record in records {
-        printer.print(out, partition, record)?;
-    }
+    printer.load_and_print(out, topic, partition, records).await?;
     Ok(out.flush()?)
 }
 

@@ -52,6 +52,7 @@ pub(super) fn parse_to(text: &str) -> Result<StartPosition, String> {
 /// # Errors
 /// Returns an error if an offset in `--from` or `--to` is beyond the end of a partition.
 pub(super) async fn end_offsets(
+    topic: &str,
     args: &ConsumeArgs,
     partitions: &[PartitionIndex],
     client: &Client,
@@ -69,11 +70,11 @@ pub(super) async fn end_offsets(
         return Ok(None);
     }
     let admin = client.admin();
-    let ends = admin.log_ends(&args.topic, partitions).await?;
-    warn_of_quarantine(&args.topic, partitions, client).await?;
+    let ends = admin.log_ends(topic, partitions).await?;
+    warn_of_quarantine(topic, partitions, client).await?;
     for offset in typed_offsets.into_iter().flatten() {
         let high_watermarks = ends.iter().map(|ends| ends.high_watermark.offset());
-        check_offset_within_log(&args.topic, offset, partitions.iter().copied().zip(high_watermarks))?;
+        check_offset_within_log(topic, offset, partitions.iter().copied().zip(high_watermarks))?;
     }
     warn_of_held_back(ends.iter().map(|ends| ends.held_back()).sum());
     let ends: Vec<Offset> = ends.iter().map(|ends| ends.last_stable.offset()).collect();
@@ -83,7 +84,7 @@ pub(super) async fn end_offsets(
         Some(StartPosition::Earliest) => vec![Offset::ZERO; partitions.len()],
         Some(StartPosition::Offset(offset)) => vec![offset; partitions.len()],
         Some(StartPosition::Time(time)) => {
-            let found = admin.offsets_for_time(&args.topic, partitions, time).await?;
+            let found = admin.offsets_for_time(topic, partitions, time).await?;
             found.into_iter().zip(ends).map(|(found, end)| found.unwrap_or(end)).collect()
         }
     };
@@ -112,6 +113,7 @@ pub(super) async fn warn_of_quarantine(
 /// Returns the start position for all partitions. For values such as `--from -10`, also returns a start offset
 /// for each partition, which takes precedence.
 pub(super) async fn start_positions(
+    topic: &str,
     args: &ConsumeArgs,
     partitions: &[PartitionIndex],
     client: &Client,
@@ -121,15 +123,17 @@ pub(super) async fn start_positions(
         Some(StartPoint::LastRecords(records)) => records,
         // Start with the earliest record, because starting at the end would print nothing.
         None if args.until_end || args.to.is_some() => return Ok((StartPosition::Earliest, Vec::new())),
-        None => {
-            if io::stdout().is_terminal() {
-                say("waiting for new records; `--from earliest` also prints the existing ones");
-            }
-            return Ok((StartPosition::Latest, Vec::new()));
-        }
+        None => return Ok((StartPosition::Latest, Vec::new())),
     };
-    let offsets = client.admin().offsets_of_last_records(&args.topic, partitions, records).await?;
+    let offsets = client.admin().offsets_of_last_records(topic, partitions, records).await?;
     Ok((StartPosition::Latest, partitions.iter().copied().zip(offsets).collect()))
+}
+
+/// Tells a person why nothing is printed at first.
+pub(super) fn note_start_at_end(args: &ConsumeArgs) {
+    if args.from.is_none() && !args.until_end && args.to.is_none() && io::stdout().is_terminal() {
+        say("waiting for new records; `--from earliest` also prints the existing ones");
+    }
 }
 
 /// Returns as many of the records as `--count` still allows, and subtracts their number from `records_left`.

@@ -1,6 +1,7 @@
-//! Prints records as values or as JSON.
+//! Prints records as values, as JSON or by a template.
 
 use std::borrow::Cow;
+use std::collections::HashMap;
 use std::io::{self, IsTerminal as _, Write};
 
 use base64::Engine as _;
@@ -13,6 +14,7 @@ use serde::ser::{Error as _, Serialize, SerializeMap, SerializeSeq as _, Seriali
 use serde_json::value::RawValue;
 
 use super::record_decoder::{Decoded, RecordDecoder, integer};
+use super::template::{Piece, Template};
 use crate::commands::produce::parse_separator;
 use crate::error::CliError;
 use crate::output::{escaped_bytes, say};
@@ -28,12 +30,20 @@ pub(super) struct RecordPrinter {
     /// Print the key and this separator before each value; \t is a tab
     #[arg(long, short = 'K', value_name = "TEXT", value_parser = parse_separator)]
     key_separator: Option<String>,
+    /// Print a line for each record, with %t for its topic, %p partition, %o offset, %k key, %v value, %d timestamp,
+    /// %D date, %h headers, and %h{NAME} for one header; \t is a tab
+    #[arg(long, short = 'f', value_name = "TEXT", value_parser = Template::parse, conflicts_with_all = ["format", "key_separator"])]
+    template: Option<Template>,
+    /// Whether JSON has the field `topic`.
+    #[arg(skip)]
+    names_topics: bool,
     /// Whether to escape control characters in records. True if stdout is a terminal, because records must not
     /// send control sequences to it.
     #[arg(skip)]
     escapes_controls: bool,
+    /// By topic. Empty without `--decode`.
     #[arg(skip)]
-    decoder: Option<Box<RecordDecoder>>,
+    decoders: HashMap<String, RecordDecoder>,
     /// Binary keys would otherwise get a warning each.
     #[arg(skip)]
     has_warned_of_keys: bool,
@@ -46,7 +56,7 @@ enum RecordFormat {
     Value,
     /// Only the bytes of the value, without a trailing newline
     Raw,
-    /// One JSON object per line, with partition, offset, timestamp, key, value and headers. Keys and values
+    /// One JSON object per line, with partition, offset, timestamp, key, value and headers, and with topic if there are several. Keys and values
     /// that are not UTF-8 are printed in base64, as key_base64 and value_base64
     Json,
 }
@@ -56,12 +66,12 @@ impl RecordPrinter {
     ///
     /// # Errors
     /// Returns an error if `--key-separator` is combined with `--format json`.
-    pub(super) fn for_stdout(self) -> Result<Self, CliError> {
+    pub(super) fn for_stdout(self, topics: usize) -> Result<Self, CliError> {
         match (self.format, &self.key_separator) {
             (RecordFormat::Json, Some(_)) => Err(CliError::Options {
                 reason: "--key-separator is for values: --format json prints the keys anyway",
             }),
-            _ => Ok(Self { escapes_controls: io::stdout().is_terminal(), ..self }),
+            _ => Ok(Self { escapes_controls: io::stdout().is_terminal(), names_topics: topics > 1, ..self }),
         }
     }
 
@@ -76,19 +86,31 @@ impl RecordPrinter {
         Self { format: RecordFormat::Json, ..self }
     }
 
-    pub(super) fn decode_with(&mut self, decoder: RecordDecoder) {
-        self.decoder = Some(Box::new(decoder));
+    pub(super) fn decode_with(&mut self, topic: &str, decoder: RecordDecoder) {
+        self.decoders.insert(topic.to_owned(), decoder);
+    }
+
+    pub(super) async fn load_and_print(
+        &mut self,
+        out: &mut impl Write,
+        topic: &str,
+        partition: PartitionIndex,
+        records: &[Record],
+    ) -> Result<(), CliError> {
+        self.load_schemas(out, topic, partition, records).await?;
+        Ok(records.iter().try_for_each(|record| self.print(out, topic, partition, record))?)
     }
 
     /// Must be called before these records are printed. Flushes `out` before it waits for the registry. Cancel-safe.
     pub(super) async fn load_schemas(
         &mut self,
         out: &mut impl Write,
+        topic: &str,
         partition: PartitionIndex,
         records: &[Record],
     ) -> Result<(), CliError> {
-        let Some(decoder) = &mut self.decoder else { return Ok(()) };
-        let prints_keys = self.format == RecordFormat::Json || self.key_separator.is_some();
+        let prints_keys = self.prints_keys();
+        let Some(decoder) = self.decoders.get_mut(topic) else { return Ok(()) };
         let parts: &[Part] = if prints_keys { &[Part::Key, Part::Value] } else { &[Part::Value] };
         let missing = decoder.missing(partition, records, parts);
         if !missing.is_empty() {
@@ -101,22 +123,24 @@ impl RecordPrinter {
     pub(super) fn print(
         &mut self,
         out: &mut impl Write,
+        topic: &str,
         partition: PartitionIndex,
         record: &Record,
     ) -> io::Result<()> {
+        let decoder = self.decoders.get(topic);
+        let decode = |part| decoder.map_or(Decoded::Plain, |decoder| decoder.decode(record, part));
+        let (key, value) =
+            (if self.prints_keys() { decode(Part::Key) } else { Decoded::Plain }, decode(Part::Value));
         if self.format == RecordFormat::Json {
-            let (key, value) = (self.decode(record, Part::Key), self.decode(record, Part::Value));
+            let topic = self.names_topics.then_some(topic);
             serde_json::to_writer(
                 &mut *out,
-                &DecodedRecord { partition: Some(partition), record, key, value },
+                &DecodedRecord { topic, partition: Some(partition), record, key, value },
             )?;
             return out.write_all(b"\n");
         }
-        let key = if self.key_separator.is_some() { self.decode(record, Part::Key) } else { Decoded::Plain };
-        let value = self.decode(record, Part::Value);
         let place = || format!("at offset {} of partition {partition}", record.offset);
-        let integer =
-            integer(record).filter(|_| self.decoder.is_some() && !matches!(key, Decoded::Json { .. }));
+        let integer = integer(record).filter(|_| decoder.is_some() && !matches!(key, Decoded::Json { .. }));
         let digits = integer.filter(|_| self.format == RecordFormat::Value).map(|integer| integer.to_string());
         if let Decoded::Failed { reason } = &key
             && digits.is_none()
@@ -130,8 +154,13 @@ impl RecordPrinter {
             out.flush()?;
             say(&format!("warning: the value {} is not decoded: {reason}", place()));
         }
+        let key = self.shown(digits.as_deref().map(str::as_bytes).or(record.key.as_deref()), &key);
+        if let Some(template) = &self.template {
+            let shown = [&*key, &*self.shown(record.value.as_deref(), &value)];
+            return self.fill(out, template, (topic, partition), record, shown);
+        }
         if let Some(separator) = &self.key_separator {
-            out.write_all(&self.shown(digits.as_deref().map(str::as_bytes).or(record.key.as_deref()), &key))?;
+            out.write_all(&key)?;
             out.write_all(separator.as_bytes())?;
         }
         out.write_all(&self.shown(record.value.as_deref(), &value))?;
@@ -141,8 +170,43 @@ impl RecordPrinter {
         }
     }
 
-    fn decode(&self, record: &Record, part: Part) -> Decoded {
-        self.decoder.as_ref().map_or(Decoded::Plain, |decoder| decoder.decode(record, part))
+    fn fill(
+        &self,
+        out: &mut impl Write,
+        template: &Template,
+        (topic, partition): (&str, PartitionIndex),
+        record: &Record,
+        [key, value]: [&[u8]; 2],
+    ) -> io::Result<()> {
+        let plain = |bytes| self.shown(bytes, &Decoded::Plain);
+        template.0.iter().try_for_each(|piece| match piece {
+            Piece::Text(text) => out.write_all(text.as_bytes()),
+            Piece::Topic => out.write_all(topic.as_bytes()),
+            Piece::Partition => write!(out, "{partition}"),
+            Piece::Offset => write!(out, "{}", record.offset),
+            Piece::Timestamp => write!(out, "{}", record.timestamp.0),
+            Piece::Date => write!(out, "{}", record.timestamp.date()),
+            Piece::Key => out.write_all(key),
+            Piece::Value => out.write_all(value),
+            Piece::Header(name) => {
+                let header = record.headers.iter().rfind(|header| header.key == name.as_bytes());
+                out.write_all(&plain(header.and_then(|header| header.value.as_deref())))
+            }
+            Piece::Headers => record.headers.iter().enumerate().try_for_each(|(index, header)| {
+                let separator: &[u8] = if index == 0 { b"" } else { b"," };
+                out.write_all(
+                    &[separator, &plain(Some(&header.key)), b"=", &plain(header.value.as_deref())].concat(),
+                )
+            }),
+        })
+    }
+
+    fn prints_keys(&self) -> bool {
+        match &self.template {
+            _ if self.format == RecordFormat::Json => true,
+            Some(template) => template.0.contains(&Piece::Key),
+            None => self.key_separator.is_some(),
+        }
     }
 
     /// Returns a key or value as it is printed. A missing key or value, such as the value of a tombstone, is
@@ -168,11 +232,13 @@ pub struct JsonRecord<'a> {
 impl Serialize for JsonRecord<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { partition, record } = *self;
-        DecodedRecord { partition, record, key: Decoded::Plain, value: Decoded::Plain }.serialize(serializer)
+        DecodedRecord { topic: None, partition, record, key: Decoded::Plain, value: Decoded::Plain }
+            .serialize(serializer)
     }
 }
 
 struct DecodedRecord<'a> {
+    topic: Option<&'a str>,
     partition: Option<PartitionIndex>,
     record: &'a Record,
     key: Decoded,
@@ -183,6 +249,9 @@ impl Serialize for DecodedRecord<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let record = self.record;
         let mut map = serializer.serialize_map(None)?;
+        if let Some(topic) = self.topic {
+            map.serialize_entry("topic", topic)?;
+        }
         if let Some(partition) = self.partition {
             map.serialize_entry("partition", &partition.0)?;
         }
@@ -275,7 +344,7 @@ mod tests {
     fn print_json(record: &Record) -> String {
         let mut out = Vec::new();
         let mut printer = RecordPrinter { format: RecordFormat::Json, ..Default::default() };
-        printer.print(&mut out, PartitionIndex(2), record).expect("memory takes it");
+        printer.print(&mut out, "t", PartitionIndex(2), record).expect("memory takes it");
         String::from_utf8(out).expect("JSON is UTF-8")
     }
 
@@ -311,7 +380,7 @@ mod tests {
                 RecordPrinter { format, key_separator: separator.map(str::to_owned), ..Default::default() };
             let mut out = Vec::new();
             for record in [record(), Record { value: None, key: None, ..record() }] {
-                printer.print(&mut out, PartitionIndex(0), &record).expect("memory takes it");
+                printer.print(&mut out, "t", PartitionIndex(0), &record).expect("memory takes it");
             }
             String::from_utf8(out).expect("text")
         };
@@ -330,7 +399,7 @@ mod tests {
         ] {
             let (mut printer, mut out) =
                 (RecordPrinter { format, escapes_controls, ..Default::default() }, Vec::new());
-            printer.print(&mut out, PartitionIndex(0), &record).expect("memory takes it");
+            printer.print(&mut out, "t", PartitionIndex(0), &record).expect("memory takes it");
             assert_eq!(out, expected, "{format:?}");
         }
     }

@@ -66,16 +66,26 @@ pub(super) async fn plan(
                 let config = as_if_created(&wanted.config, &own);
                 if own != config {
                     if defaults.is_none() {
-                        defaults = Some(overrides(&admin.cluster_settings().await?, ConfigSource::Cluster));
+                        defaults = Some(cluster_defaults(scope, admin).await?);
                     }
                     reconfigure(&mut change, topic, &own, &config);
-                    warn(&mut change, defaults.as_ref().expect("just read"), &own, &config);
+                    let mut defaults = defaults.clone().expect("just read");
+                    defaults.extend(overrides(&topic.configs, ConfigSource::Cluster));
+                    warn(&mut change, defaults, &own, &config);
                 }
                 plan.changes.push(change);
             }
         }
     }
     Ok(())
+}
+
+/// A preview that may not read them judges a removed setting by the built-in default.
+async fn cluster_defaults(scope: Scope, admin: &Admin) -> Result<ConfigOverrides, ClientError> {
+    match admin.cluster_settings().await {
+        Err(error) if scope.does_without(&error) => Ok(ConfigOverrides::new()),
+        settings => Ok(overrides(&settings?, ConfigSource::Cluster)),
+    }
 }
 
 /// Returns the queue for which a topic was created, unless the files delete it.
@@ -166,8 +176,7 @@ fn reconfigure(change: &mut Change, topic: &TopicDescription, own: &ConfigOverri
 }
 
 /// Compares the values in effect, because removing `retention.ms = -1` means the default of seven days.
-fn warn(change: &mut Change, defaults: &ConfigOverrides, own: &ConfigOverrides, wanted: &ConfigOverrides) {
-    let mut defaults = defaults.clone();
+fn warn(change: &mut Change, mut defaults: ConfigOverrides, own: &ConfigOverrides, wanted: &ConfigOverrides) {
     // The cluster's defaults never remove the records of a keyed topic.
     defaults.retain(|name, _| !is_keyed(own) || (name != "cleanup.policy" && !name.starts_with("retention.")));
     let effective = |own: &ConfigOverrides| {

@@ -1,6 +1,7 @@
 //! Plans the changes of passwords, rules and quotas. No password is ever shown.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use highwater_cli::output::{escaped, say};
 use highwater_client::v1::AccessRule;
 use highwater_client::v1::quota::Entity;
 use highwater_client::{Admin, ClientError};
@@ -56,8 +57,11 @@ async fn user(
     if exists && scope == Scope::Missing {
         return Ok(change);
     }
-    let add: Vec<_> = new.rules.difference(&old.rules).map(|rule| rule.for_user(name)).collect();
-    let remove: Vec<_> = old.rules.difference(&new.rules).map(|rule| rule.for_user(name)).collect();
+    let add = new.rules.iter().filter(|rule| !old.rules.contains_key(rule));
+    let add: Vec<_> = add.map(|rule| rule.for_user(name)).collect();
+    let remove = old.rules.iter().filter(|(rule, _)| !new.rules.contains(rule));
+    let remove: Vec<_> =
+        remove.flat_map(|(rule, users)| users.iter().map(|user| rule.for_user(user))).collect();
     add.iter().for_each(|rule| _ = change.compare("rule", None, Some(shown(rule))));
     remove.iter().for_each(|rule| _ = change.compare("rule", Some(shown(rule)), None));
     if !add.is_empty() || !remove.is_empty() {
@@ -65,7 +69,7 @@ async fn user(
     }
     set_quota(&mut change, Entity::User(name.to_owned()), old.quota, new.quota);
     if let Some(password) = &new.password
-        && !(old.has_password && admin.has_password(name, password).await?)
+        && !(old.has_password && is_current(name, password, scope, admin).await?)
     {
         change.compare("password", old.has_password.then(|| "(old)".to_owned()), Some("(new)".to_owned()));
         change.steps.push(Step::SetPassword(password.clone()));
@@ -73,6 +77,20 @@ async fn user(
     change.warn_if(wanted.is_none(), "its programs lose their access");
     change.steps.extend((wanted.is_none() && old.has_password).then_some(Step::DeleteUser));
     Ok(change)
+}
+
+/// Only a caller who may set passwords may test one. For others, a preview leaves it out and says so.
+async fn is_current(name: &str, password: &str, scope: Scope, admin: &Admin) -> Result<bool, ClientError> {
+    match admin.has_password(name, password).await {
+        Err(error) if scope.does_without(&error) => {
+            let name = escaped(name);
+            say(&format!(
+                "warning: the password of {name} is not compared, because that needs the right to alter the cluster"
+            ));
+            Ok(true)
+        }
+        answer => answer,
+    }
 }
 
 fn set_quota(change: &mut Change, entity: Entity, old: Limits, new: Limits) {

@@ -4,11 +4,13 @@
 use highwater_cli::args::position;
 use highwater_client::StartPosition;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ResetTarget {
     At(StartPosition),
     /// Number of records after the committed offset, or before it if negative.
     By(i64),
+    /// The offsets of another group. Partitions without one stay as they are.
+    Copied(super::Committed),
 }
 
 /// Parses `--to`. A sign followed only by digits (`+100`) is a number of records. With a unit (`-1h`), the
