@@ -129,6 +129,12 @@ fn request(path: &str) -> Bytes {
         "Fetch" => v1::FetchRequest { partitions: vec![v1::FetchPartition::default()], ..Default::default() }
             .encode_to_vec(),
         "DescribeTopics" => v1::DescribeTopicsRequest { names: topics(), ..Default::default() }.encode_to_vec(),
+        "DeleteTopic" => {
+            v1::DeleteTopicRequest { topic: "orders".to_owned(), ..Default::default() }.encode_to_vec()
+        }
+        "UndeleteTopic" => {
+            v1::UndeleteTopicRequest { topic: "orders".to_owned(), ..Default::default() }.encode_to_vec()
+        }
         "GetSchemaVersion" => {
             v1::GetSchemaVersionRequest { subject: "orders-value".to_owned(), ..Default::default() }
                 .encode_to_vec()
