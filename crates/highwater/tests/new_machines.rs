@@ -38,6 +38,7 @@ fn with_empty_disk(cluster: &mut SecureCluster, node: u8, file: &Path) {
 }
 
 /// Writes numbers to the topic `events` and the queue `mail`, until `stop` is dropped. Returns how many.
+#[expect(clippy::print_stderr, reason = "it explains a failure")]
 fn count_up(config: ClientConfig, stop: &mpsc::Receiver<()>) -> usize {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let _inside = runtime.enter();

@@ -25,7 +25,7 @@ pub(crate) enum ClusterCommand {
     /// Create a cluster from new nodes that are waiting to join one. Safe to repeat
     Init(init::InitArgs),
     /// Write configurations and certificates for the nodes of a cluster with TLS
-    Prepare(prepare::PrepareArgs),
+    Prepare(Box<prepare::PrepareArgs>),
     /// Revoke the certificates of a user, for example of an administrator whose laptop was stolen
     RevokeCertificates(revoke_certificates::RevokeArgs),
 }
