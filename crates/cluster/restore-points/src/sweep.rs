@@ -67,7 +67,11 @@ impl Backups {
         if self.update_points(newest, &mut search.points).await? == Folder::Forked {
             return self.report_fork().await;
         }
-        let Some(point) = self.oldest_to_retain(newest, &search.points).await? else { return Ok(()) };
+        let retention = || self.cluster.settings().duration_of_cluster(BACKUP_RETENTION);
+        let retention_before = retention();
+        let oldest = self.oldest_to_retain(newest, &search.points).await?;
+        // The downloads can take long, and the retention may have been raised meanwhile.
+        let Some(point) = oldest.filter(|_| retention() <= retention_before) else { return Ok(()) };
         let oldest = point.id;
         let saved = metadata_of(&point)?;
         let mut needless = self.cluster.image().backup().pins.clone();

@@ -212,6 +212,10 @@ impl QueueUpkeep {
         let is_compacted = self.broker.queues().is_compacted(self.topic.id);
         let waiting_max =
             if is_compacted { self.recounted_waiting_max(log).await? } else { self.waiting_max().await? };
+        // The steps above can take long, and a limit may have been raised meanwhile.
+        if !Arc::ptr_eq(&self.broker.queues().refreshed(&self.queue), &self.queue) {
+            return Ok(NextLook::AtOnce);
+        }
         let (withdrawal, oldest) =
             self.engine.withdraw(&self.topic, log, self.expired.take(), waiting_max).await?;
         if !withdrawal.is_empty() {

@@ -35,6 +35,11 @@ impl ExclusiveQueues {
         Self { cluster, clock, owners: QueueOwners::default() }
     }
 
+    /// Call this while another node leads, because this one then does not see an outage end.
+    pub(super) fn forget_outages(&mut self) {
+        self.owners = QueueOwners::default();
+    }
+
     /// Deletes the exclusive queues of node processes that have ended.
     pub(super) async fn delete_abandoned(&mut self, image: &MetadataImage) {
         let cluster = Arc::clone(&self.cluster);

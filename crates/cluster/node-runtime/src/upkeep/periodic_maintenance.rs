@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_controller::FeatureLevel;
+use highwater_controller::{FeatureLevel, TopicRecord};
 use highwater_partition::{ArchiverOptions, LogStartReason, Partition};
 use highwater_types::dynamic_settings::{BACKUP_INTERVAL, DISK_NEARLY_FULL};
 use highwater_types::{Clock, NodeId, Offset, PartitionId, RestorePointId, TimestampMs};
@@ -23,6 +23,14 @@ use crate::replicas::LocalReplicas;
 
 /// Freeing a follower's disk takes a round of its leader and one or two of its own.
 const URGENT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Returns false while a partition may not know that its topic now keeps records for longer: after a start, until the node
+/// has the newest metadata, and after each change, until the partition has it.
+pub(super) fn has_current_settings(cluster: &Cluster, partition: &Partition) -> bool {
+    let is_current = |topic: Arc<TopicRecord>| topic.config == *partition.config();
+    cluster.is_registered()
+        && cluster.image().topic_on(cluster.node(), partition.id().topic).is_some_and(is_current)
+}
 
 /// Maintains the partitions on this node.
 pub(super) struct Maintenance {
@@ -90,11 +98,13 @@ impl Maintenance {
         let is_point_due = can_await_uploads && self.is_point_due();
         let is_backed_up = self.cluster.settings().is_backup_enabled();
         let options = ArchiverOptions { metadata_version: self.cluster.image().version(), is_backed_up };
+        let may_wait_for_settings = full_disks.is_empty() && self.has_room().await;
         for partition in self.replicas.partitions() {
             let is_on =
                 |node: &NodeId| image.partition(partition.id()).is_some_and(|record| record.is_held_by(*node));
             let awaits_uploads = can_await_uploads && !full_disks.iter().any(is_on);
             let due = match awaits_uploads {
+                _ if may_wait_for_settings && !has_current_settings(&self.cluster, &partition) => None,
                 true if is_point_due => None,
                 true => self.check_retention(&partition, partition.uploaded_end(options)),
                 false => self.check_retention(&partition, None),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use highwater_controller::FeatureLevel;
 use tokio::time::{Instant, sleep};
 
+use super::periodic_maintenance::has_current_settings;
 use crate::cluster::Cluster;
 use crate::replicas::LocalReplicas;
 
@@ -16,7 +17,9 @@ pub(super) async fn schedule_compaction(cluster: Arc<Cluster>, replicas: Arc<Loc
         if !cluster.image().has_level(FeatureLevel::COMPACTION) {
             continue;
         }
-        for partition in replicas.partitions() {
+        for partition in
+            replicas.partitions().into_iter().filter(|partition| has_current_settings(&cluster, partition))
+        {
             let silence = |node| host.last_heard(node).unwrap_or_else(|| started.elapsed());
             for scheduled in [partition.schedule_compaction(silence).await, partition.schedule_erasure().await]
             {

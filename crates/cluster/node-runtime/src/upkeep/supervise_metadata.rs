@@ -56,6 +56,7 @@ impl MetadataSupervisor {
         let group = cluster.metadata_group();
         let status = group.status();
         if !status.is_serving {
+            self.exclusive_queues.forget_outages();
             return Progress::Settled;
         }
         let image = cluster.image();
