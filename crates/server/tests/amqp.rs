@@ -5,3 +5,4 @@ mod compatibility;
 pub(crate) mod failover;
 mod full_disk;
 mod single_node;
+mod unused_queues;

@@ -11,6 +11,7 @@ mod error;
 mod in_host;
 mod internal_topics;
 mod replies;
+mod unused;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -113,6 +113,8 @@ impl FeatureLevel {
     pub const EARLY_LOG_START: Self = Self(21);
     /// Keys of keyed topics can be erased. Older replicas would keep their records.
     pub const KEY_ERASURE: Self = Self(21);
+    /// The deletion of an unused queue is announced, and a use cancels it. Older nodes cannot decode these steps.
+    pub const ANNOUNCED_DELETIONS: Self = Self(21);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every

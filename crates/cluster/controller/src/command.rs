@@ -361,7 +361,13 @@ impl MetadataCommand {
             | Self::ChangeAccessRules { .. }
             | Self::ChangeQuota { .. }
             | Self::RevokeCertificates { .. } => FeatureLevel::ACCESS_CONTROL,
-            Self::ChangeHosts { steps, .. } if steps.iter().any(step_came_with_parity) => {
+            Self::ChangeHosts { steps, .. } if changes_in_hosts(steps).any(has_deletion_epoch) => {
+                FeatureLevel::ANNOUNCED_DELETIONS
+            }
+            Self::ChangeRouting { change, .. } if has_deletion_epoch(change) => {
+                FeatureLevel::ANNOUNCED_DELETIONS
+            }
+            Self::ChangeHosts { steps, .. } if changes_in_hosts(steps).any(came_with_parity) => {
                 FeatureLevel::RABBITMQ_PARITY
             }
             Self::ChangeRouting { change, .. } if came_with_parity(change) => FeatureLevel::RABBITMQ_PARITY,
@@ -431,8 +437,19 @@ fn came_with_hosts(change: &RoutingChange) -> bool {
     }
 }
 
-fn step_came_with_parity(step: &HostStep) -> bool {
-    matches!(&step.change, HostChange::Routing { change, .. } if came_with_parity(change))
+fn changes_in_hosts(steps: &[HostStep]) -> impl Iterator<Item = &RoutingChange> {
+    steps.iter().filter_map(|step| match &step.change {
+        HostChange::Routing { change, .. } => Some(change),
+        _ => None,
+    })
+}
+
+fn has_deletion_epoch(change: &RoutingChange) -> bool {
+    match change {
+        RoutingChange::DeleteIfUnused { .. } => true,
+        RoutingChange::DeclareQueue(queue) => queue.properties.deletion_epoch != Default::default(),
+        _ => false,
+    }
 }
 
 /// Returns whether nodes below [`FeatureLevel::RABBITMQ_PARITY`] would reject or misread a change.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use highwater_types::TopicId;
 
 use crate::binding::Binding;
+use crate::deletion_epoch::DeletionEpoch;
 use crate::exchange::ExchangeProperties;
 use crate::host::{HostId, HostName, HostSettings};
 use crate::policy::Policy;
@@ -44,6 +45,17 @@ pub enum HostChange {
     },
 }
 
+/// A step of [`RoutingChange::DeleteIfUnused`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DeletionStep {
+    /// The queue seems to be unused.
+    Announce,
+    /// A client has used it.
+    Cancel,
+    /// It was still unused after the announcement.
+    Delete,
+}
+
 /// A change to exchanges, queues, bindings or policies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RoutingChange {
@@ -61,7 +73,7 @@ pub enum RoutingChange {
         /// Whether to reject the change if the exchange has bindings.
         if_unused: bool,
     },
-    /// Creates a queue. Does nothing if a queue with this name and these properties exists.
+    /// Creates a queue. If a queue with this name and these properties exists, only cancels its announced deletion.
     DeclareQueue(Queue),
     /// Changes the settings of a queue. Rejected if the queue has changed since the request was made.
     AlterQueue {
@@ -77,6 +89,17 @@ pub enum RoutingChange {
         name: Arc<str>,
         /// Topic that stores the queue's messages.
         topic: TopicId,
+    },
+    /// Takes a step toward the deletion of an unused queue, or back. Does nothing if the queue has another topic or epoch.
+    DeleteIfUnused {
+        /// Name of the queue.
+        name: Arc<str>,
+        /// Topic that stores the queue's messages.
+        topic: TopicId,
+        /// The epoch that the proposer has seen.
+        epoch: DeletionEpoch,
+        /// The step.
+        step: DeletionStep,
     },
     /// Deletes the exclusive queues of a closed connection.
     DeleteExclusiveQueues {

@@ -19,6 +19,7 @@ mod binding_trie;
 mod change;
 mod consistent_hash;
 mod delay;
+mod deletion_epoch;
 mod earlier_ttl;
 mod error;
 mod exchange;
@@ -38,8 +39,9 @@ mod topic_names;
 
 pub use argument::{Argument, Arguments, age_ms, storable_arguments};
 pub use binding::{Binding, Destination};
-pub use change::{HostChange, RoutingChange};
+pub use change::{DeletionStep, HostChange, RoutingChange};
 pub use delay::{DELAY_HEADER, message_delay};
+pub use deletion_epoch::DeletionEpoch;
 pub use earlier_ttl::EarlierTtl;
 pub use error::{RoutingError, RoutingErrorKind};
 pub use exchange::{Exchange, ExchangeKind, ExchangeProperties};

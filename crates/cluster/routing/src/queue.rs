@@ -7,6 +7,7 @@ use highwater_types::limits::ROUTING_NAME_BYTES_MAX;
 use highwater_types::{Incarnation, NodeId, PartitionId, PartitionIndex, ProcessEpoch, TopicId};
 
 use crate::argument::{Argument, Arguments, Given};
+use crate::deletion_epoch::DeletionEpoch;
 use crate::earlier_ttl::EarlierTtl;
 use crate::error::{Property, RoutingError};
 use crate::host::HostName;
@@ -203,6 +204,8 @@ pub struct QueueProperties {
     pub never_adopts: bool,
     /// Oldest first; see [`Queue::message_ttl_ms_at`].
     pub earlier_ttls: Vec<EarlierTtl>,
+    /// Always 0 in a declaration.
+    pub deletion_epoch: DeletionEpoch,
 }
 
 impl QueueProperties {
@@ -265,6 +268,20 @@ impl Queue {
     /// Returns whether the queue keeps messages that were consumed.
     pub fn is_stream(&self) -> bool {
         self.properties.options.queue_type == QueueType::Stream
+    }
+
+    /// Returns whether the queue is deleted once nobody uses it.
+    pub fn is_deleted_if_unused(&self) -> bool {
+        self.properties.is_auto_delete || self.properties.options.expires_ms.is_some()
+    }
+
+    /// Returns whether RabbitMQ would tell consumers how often a message of such a queue was returned. A queue of unknown
+    /// type may have been declared as a quorum queue.
+    pub fn counts_deliveries(&self) -> bool {
+        let options = &self.properties.options;
+        options.queue_type == QueueType::Quorum
+            || options.delivery_limit.is_some()
+            || !self.properties.has_known_type()
     }
 
     /// Returns whether this is a stream that was declared with `x-topic`.

@@ -15,7 +15,8 @@ use immutable_chunkmap::set::Set;
 use crate::DEFAULT_EXCHANGE;
 use crate::argument::Arguments;
 use crate::binding::{Binding, Destination};
-use crate::change::RoutingChange;
+use crate::change::{DeletionStep, RoutingChange};
+use crate::deletion_epoch::DeletionEpoch;
 use crate::error::{Property, RoutingError};
 use crate::exchange::{Exchange, ExchangeKind, ExchangeProperties, PREDECLARED};
 use crate::policies::Policies;
@@ -170,11 +171,32 @@ impl Routing {
                 self.declare_exchange(name, properties, elsewhere)?
             }
             RoutingChange::DeleteExchange { name, if_unused } => self.delete_exchange(name, *if_unused)?,
-            RoutingChange::DeclareQueue(queue) => self.declare_queue(queue, elsewhere)?,
+            RoutingChange::DeclareQueue(queue) => {
+                self.declare_queue(queue, elsewhere)?;
+                self.change_deletion_epoch(&queue.name, DeletionEpoch::cancelled);
+            }
             RoutingChange::AlterQueue { before, after } => self.alter_queue(before, after)?,
             RoutingChange::DeleteQueue { name, topic } => {
                 let queue = self.queue(name).filter(|queue| queue.topic == *topic).cloned();
                 return Ok(self.delete_queues(queue.into_iter().collect()));
+            }
+            RoutingChange::DeleteIfUnused { name, topic, epoch, step } => {
+                let is_meant =
+                    |queue: &&Arc<Queue>| queue.topic == *topic && queue.properties.deletion_epoch == *epoch;
+                match (self.queue(name).filter(is_meant).cloned(), step) {
+                    (Some(_), DeletionStep::Announce) => {
+                        self.change_deletion_epoch(name, DeletionEpoch::announced)
+                    }
+                    (Some(_), DeletionStep::Cancel) => {
+                        self.change_deletion_epoch(name, DeletionEpoch::cancelled)
+                    }
+                    (Some(queue), DeletionStep::Delete)
+                        if epoch.is_announced() && queue.is_deleted_if_unused() =>
+                    {
+                        return Ok(self.delete_queues(vec![queue]));
+                    }
+                    _ => {}
+                }
             }
             RoutingChange::DeleteExclusiveQueues { process, connection } => {
                 let queues = self.exclusive_queues(*process, *connection).cloned().collect();
@@ -289,6 +311,15 @@ impl Routing {
         let after = self.with_policies(after);
         Arc::make_mut(&mut self.queues).insert_cow(name.clone(), Arc::new(after));
         Ok(())
+    }
+
+    fn change_deletion_epoch(&mut self, name: &Arc<str>, change: fn(DeletionEpoch) -> DeletionEpoch) {
+        let before = self.queue(name).expect("the caller has found it").properties.deletion_epoch;
+        // Most declarations change nothing, and must leave the map shared.
+        if change(before) != before {
+            let queue = Arc::make_mut(&mut self.queues).get_mut_cow(name).expect("it was found above");
+            Arc::make_mut(queue).properties.deletion_epoch = change(before);
+        }
     }
 
     fn delete_queues(&mut self, queues: Vec<Arc<Queue>>) -> Vec<Arc<Queue>> {

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_routing::{
-    Argument, Arguments, Binding, ConnectionId, Destination, ExchangeKind, ExchangeProperties, NodeProcess,
-    Overflow, Policy, PolicySettings, Queue, QueueOptions, QueueProperties, Routing, RoutingChange,
-    RoutingErrorKind,
+    Argument, Arguments, Binding, ConnectionId, DeletionEpoch, DeletionStep, Destination, ExchangeKind,
+    ExchangeProperties, NodeProcess, Overflow, Policy, PolicySettings, Queue, QueueOptions, QueueProperties,
+    Routing, RoutingChange, RoutingErrorKind,
 };
 use highwater_types::{Incarnation, NodeId, ProcessEpoch, TopicId};
 use uuid::Uuid;
@@ -324,5 +324,30 @@ fn thousands_of_queues_come_and_go_without_changing_an_earlier_copy() {
         let bindings = expected.iter().map(|name| to_queue("amq.direct", name));
         assert!(copy.bindings().map(|binding| Binding::clone(binding)).eq(bindings));
         assert!(names.iter().all(|name| copy.queue(name).is_some() == expected.contains(name.as_str())));
+    }
+}
+
+#[test]
+fn a_late_step_of_a_cancelled_deletion_does_not_act_on_the_next_one() {
+    use DeletionStep::{Announce, Cancel, Delete};
+    let step = |epoch, step| {
+        let (topic, epoch) = (TopicId(Uuid::from_u128(1)), DeletionEpoch(epoch));
+        RoutingChange::DeleteIfUnused { name: "q".into(), topic, epoch, step }
+    };
+    let mut routing = Routing::default();
+    for (change, expected) in [
+        (declare_queue("q", |it| it.is_auto_delete = true), Some(0)),
+        (step(0, Delete), Some(0)),
+        (step(0, Announce), Some(1)),
+        (step(1, Cancel), Some(2)),
+        (step(0, Announce), Some(2)),
+        (step(2, Announce), Some(3)),
+        (declare_queue("q", |it| it.is_auto_delete = true), Some(4)),
+        (step(4, Announce), Some(5)),
+        (step(3, Delete), Some(5)),
+        (step(5, Delete), None),
+    ] {
+        routing.change(&change).unwrap();
+        assert_eq!(routing.queue("q").map(|queue| queue.properties.deletion_epoch.0), expected, "{change:?}");
     }
 }

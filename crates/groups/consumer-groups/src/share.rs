@@ -128,6 +128,11 @@ impl ShareJoin {
     pub(crate) fn asks_once(&self) -> bool {
         self.is_worker || (self.takes_one && self.capacity > 0)
     }
+
+    /// Returns whether the client only says that it has declared the queue.
+    pub(crate) fn is_declaration(&self) -> bool {
+        self.keeps_queue && self.takes_one && self.capacity == 0
+    }
 }
 
 /// Request for the next records. Also extends the consumer's session.
@@ -321,10 +326,10 @@ pub struct ShareBacklog {
     /// Offset of the first unfinished record. Set only if the group reads a single partition and has started
     /// reading it.
     pub floor: Option<Offset>,
-    /// Time since a client last joined, took records or left, even if it wanted only a single record. `None` if the
-    /// current coordinator has not seen any such activity.
+    /// Time since a client last joined, took records or left, even if it wanted only a single record. A new
+    /// coordinator counts its takeover as a use. `None` if there was none.
     pub unused: Option<Duration>,
-    /// Whether the current coordinator has seen a consumer without [`ShareJoin::keeps_queue`].
+    /// Whether the current coordinator has seen a consumer without [`ShareJoin::keeps_queue`] since the last declaration.
     pub had_consumers: bool,
     /// Whether any coordinator has seen one. Known only with [`QueueRules::logs_first_consumer`].
     pub was_consumed: bool,

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use futures_util::{FutureExt as _, StreamExt as _};
 use highwater_broker::{Broker, BrokerError, QueueOnTopic};
-use highwater_consumer_groups::share::PartitionLog;
+use highwater_consumer_groups::share::{PartitionLog, ShareBacklog};
 use highwater_gateway::calls::delete_records::delete_records;
 use highwater_gateway::forward::Origin;
 use highwater_proto::v1;
+use highwater_routing::Queue;
 use highwater_types::{Gather as _, Offset, PartitionId, TopicId, mutant};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
@@ -144,28 +145,18 @@ async fn look(
         None => false,
     };
     let now = Instant::now();
-    let first_seen = before.as_ref().map_or(now, |seen| seen.unused_since);
-    let last_use = match backlog.is_used() {
-        true => Some(now),
-        false => backlog.unused.and_then(|unused| now.checked_sub(unused)),
-    };
-    let unused_since = last_use.map_or(first_seen, |last_use| last_use.max(first_seen));
-    let properties = &queue.queue.properties;
-    // An auto-delete queue is deleted when its last consumer leaves, so it must have had at least one.
-    let has_lost_consumers = properties.is_auto_delete && backlog.has_lost_consumers();
-    let expires = properties.options.expires_ms.map(Duration::from_millis);
-    let may_be_abandoned =
-        properties.is_auto_delete && !properties.is_durable && backlog.was_consumed && backlog.consumers == 0;
-    let auto_deleted = match (has_lost_consumers, may_be_abandoned) {
-        (true, _) => Some(AUTO_DELETE_AFTER),
-        (false, true) => Some(ABANDONED_AFTER),
-        (false, false) => None,
-    };
-    let expires = [expires, auto_deleted].into_iter().flatten().min();
-    if expires.is_some_and(|expires| now.duration_since(unused_since) >= expires) {
-        tracing::info!(queue = %queue.queue.name, "deleting a queue that nobody uses any more");
-        if let Err(error) = broker.queues().delete_queue(&queue.queue).await {
-            tracing::debug!(queue = %queue.queue.name, %error, "the queue is not deleted yet");
+    let unused_since = last_use(&backlog, before.as_ref().map_or(now, |seen| seen.unused_since), now);
+    let (properties, expires) = (&queue.queue.properties, lifetime(&queue.queue, &backlog));
+    if expires.is_some_and(|expires| now - unused_since >= expires) {
+        let is_still_unused = async {
+            let ((_, backlog), now) = (calls.measure(&topic, None).await?, Instant::now());
+            let expires = lifetime(&broker.queues().refreshed(&queue.queue), &backlog);
+            Ok(expires.is_some_and(|expires| now - last_use(&backlog, unused_since, now) >= expires))
+        };
+        match Box::pin(broker.queues().delete_if_unused(&queue.queue, is_still_unused)).await {
+            Ok(true) => tracing::info!(queue = %queue.queue.name, "deleted a queue that nobody uses any more"),
+            Ok(false) => {}
+            Err(error) => tracing::debug!(queue = %queue.queue.name, %error, "the queue is not deleted yet"),
         }
     }
     let is_quiet = !has_shrunk && before.as_ref().is_some_and(|seen| seen.log == log);
@@ -173,6 +164,26 @@ async fn look(
     let pause = expires.map_or(pause, |expires| pause.min(expires / 2).max(INTERVAL));
     let pause = if properties.is_auto_delete { pause.min(AUTO_DELETE_AFTER) } else { pause };
     Ok(Seen { next_look: now + pause, pause, log, unused_since })
+}
+
+/// `known` is the latest use that earlier looks have seen, or the time of the first look.
+fn last_use(backlog: &ShareBacklog, known: Instant, now: Instant) -> Instant {
+    let reported =
+        if backlog.is_used() { Some(now) } else { backlog.unused.and_then(|unused| now.checked_sub(unused)) };
+    reported.map_or(known, |reported| reported.max(known))
+}
+
+/// Returns the time without use after which a queue is deleted.
+fn lifetime(Queue { properties, .. }: &Queue, backlog: &ShareBacklog) -> Option<Duration> {
+    // An auto-delete queue is deleted when its last consumer leaves, so it must have had at least one.
+    let may_be_abandoned = !properties.is_durable && backlog.was_consumed && backlog.consumers == 0;
+    let auto_deleted = match (backlog.has_lost_consumers(), may_be_abandoned) {
+        _ if !properties.is_auto_delete => None,
+        (true, _) => Some(AUTO_DELETE_AFTER),
+        (false, true) => Some(ABANDONED_AFTER),
+        (false, false) => None,
+    };
+    [properties.options.expires_ms.map(Duration::from_millis), auto_deleted].into_iter().flatten().min()
 }
 
 /// Deletes finished messages from the start of a queue's log. Returns whether there were any.

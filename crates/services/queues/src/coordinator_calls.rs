@@ -67,10 +67,14 @@ impl CoordinatorCalls {
         request().await
     }
 
-    /// Adds a consumer to a group, and returns its first records.
+    /// Adds a consumer to a group, and returns its first records. This is a use of the group's queue.
     pub(crate) async fn join(&self, request: ShareJoin) -> Result<Vec<ShareDelivery>, BrokerError> {
         let (group, logs) = (request.group.clone(), request.logs.clone());
-        self.with_logs(&group, &logs, move || self.send_join(request.clone())).await
+        let deliveries = self.with_logs(&group, &logs, move || self.send_join(request.clone())).await?;
+        for log in &logs {
+            self.broker.queues().cancel_deletion(log.partition.topic).await?;
+        }
+        Ok(deliveries)
     }
 
     async fn send_join(&self, request: ShareJoin) -> Result<Vec<ShareDelivery>, BrokerError> {

@@ -9,13 +9,16 @@ use highwater_routing::{
     Arguments, Binding, DEFAULT_EXCHANGE, Destination, ExchangeProperties, QUORUM_DELIVERY_LIMIT, Queue,
     QueueOptions, QueueProperties, RoutingError,
 };
-use highwater_types::LogThrottle;
+use highwater_types::{ErrorCode, LogThrottle};
 use tokio::time::Instant;
 
 use crate::{QueueGrant, QueueSession};
 
 /// Some clients declare their queue before each message.
 static IGNORED_STRATEGIES: LogThrottle = LogThrottle::new(Duration::from_secs(60));
+
+/// An unused queue can be deleted in the middle of its declaration, which then creates it anew.
+const DECLARATION_ATTEMPTS: u32 = 3;
 
 /// A queue as RabbitMQ's clients declare it.
 #[derive(Debug, Clone, Default)]
@@ -135,10 +138,29 @@ impl QueueSession {
     ) -> Result<(QueueOnTopic, bool), QueueError> {
         let properties =
             QueueProperties { never_adopts: properties.never_adopts || !self.may_adopt(name), ..properties };
+        let mut attempts_left = DECLARATION_ATTEMPTS;
+        loop {
+            attempts_left -= 1;
+            match self.declare_and_use(name, properties.clone()).await {
+                Err(error) if attempts_left > 0 && says_deleted(&error) => {}
+                declared => return declared,
+            }
+        }
+    }
+
+    async fn declare_and_use(
+        &self,
+        name: &str,
+        properties: QueueProperties,
+    ) -> Result<(QueueOnTopic, bool), QueueError> {
         let declared = self.queues().declare_queue(name, properties).await;
         let (declared, is_new) = declared.map_err(|error| self.hide_target(error))?;
         if !is_new {
             self.check_found_queue(to::CreateTopic, &declared)?;
+        }
+        // The coordinator of an adopted topic may remember an earlier queue.
+        if declared.queue.is_deleted_if_unused() && !(is_new && declared.queue.owns_topic) {
+            self.engine.note_use(&declared.clone().into()).await?;
         }
         Ok((declared, is_new))
     }
@@ -157,6 +179,15 @@ impl QueueSession {
             }
         }
         error
+    }
+}
+
+fn says_deleted(error: &QueueError) -> bool {
+    match error {
+        QueueError::Routing(error) => matches!(error, RoutingError::NotFound(Destination::Queue(_))),
+        QueueError::Broker(error) => {
+            matches!(error.code, ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition)
+        }
     }
 }
 

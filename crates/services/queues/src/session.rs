@@ -170,12 +170,12 @@ impl QueueSession {
     /// Deletes an auto-delete queue if its last consumer has left. If that fails, the queue's upkeep does it later.
     pub fn delete_if_abandoned<'a>(&'a self, queue: &'a QueueGrant<to::Consume>) -> BoxFuture<'a, ()> {
         Box::pin(async move {
+            let is_abandoned = || async {
+                self.count(queue).await.map(|backlog| backlog.has_lost_consumers() && backlog.blocked == 0)
+            };
             if queue.queue().properties.is_auto_delete
-                && self
-                    .count(queue)
-                    .await
-                    .is_ok_and(|backlog| backlog.has_lost_consumers() && backlog.blocked == 0)
-                && let Err(error) = self.broker.queues().delete_queue(queue.queue()).await
+                && is_abandoned().await.unwrap_or_default()
+                && let Err(error) = self.broker.queues().delete_if_unused(queue.queue(), is_abandoned()).await
             {
                 tracing::debug!(queue = %queue.queue().name, %error, "an auto-delete queue is not deleted yet");
             }
@@ -183,9 +183,11 @@ impl QueueSession {
     }
 
     /// Notes that the client uses a queue without consuming it, so that the queue does not expire yet.
-    pub async fn note_use<A>(&self, queue: &QueueGrant<A>) {
-        // Ignore the error: if a consumer has exclusive access, the queue is in use anyway.
-        let _ = self.engine.note_use(&queue.topic()).await;
+    ///
+    /// # Errors
+    /// Returns an error if the queue has just been deleted, or has no coordinator for some seconds.
+    pub async fn note_use<A>(&self, queue: &QueueGrant<A>) -> Result<(), BrokerError> {
+        self.engine.note_use(&queue.topic()).await
     }
 
     /// Counts the messages and consumers of a queue.

@@ -4,15 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_routing::{
-    ApplyTo, Argument, Arguments, Binding, ConnectionId, Destination, EarlierTtl, Exchange, ExchangeKind,
-    ExchangeProperties, HostName, NodeProcess, OrderBy, Overflow, Policy, PolicyKind, PolicySettings, Queue,
-    QueueOptions, QueueProperties, QueueType, Routing, RoutingChange, StreamSource,
+    ApplyTo, Argument, Arguments, Binding, ConnectionId, DeletionEpoch, DeletionStep, Destination, EarlierTtl,
+    Exchange, ExchangeKind, ExchangeProperties, HostName, NodeProcess, OrderBy, Overflow, Policy, PolicyKind,
+    PolicySettings, Queue, QueueOptions, QueueProperties, QueueType, Routing, RoutingChange, StreamSource,
 };
 use highwater_types::{Gather as _, Incarnation, NodeId, PartitionIndex, ProcessEpoch, TimestampMs};
 
 use super::wire::{self, ArgumentValue};
 use super::{Reader, write_ids};
 use crate::error::MetadataError;
+
+/// The numbers never change.
+const DELETION_STEPS: [(u32, DeletionStep); 3] =
+    [(1, DeletionStep::Announce), (2, DeletionStep::Cancel), (3, DeletionStep::Delete)];
 
 pub(super) fn write_change(
     change: &RoutingChange,
@@ -35,6 +39,12 @@ pub(super) fn write_change(
         RoutingChange::DeleteQueue { name, topic } => {
             let (name, topic) = (name.as_ref().to_owned(), topic.0.as_bytes().to_vec());
             wire::RoutingChange::DeleteQueue(wire::DeleteQueue { name, topic })
+        }
+        RoutingChange::DeleteIfUnused { name, topic, epoch, step } => {
+            let (name, topic) = (name.as_ref().to_owned(), topic.0.as_bytes().to_vec());
+            let (step, _) =
+                DELETION_STEPS.into_iter().find(|(_, known)| known == step).expect("each has a number");
+            wire::RoutingChange::DeleteIfUnused(wire::DeleteIfUnused { name, topic, epoch: epoch.0, step })
         }
         RoutingChange::DeleteExclusiveQueues { process, connection } => {
             wire::RoutingChange::DeleteExclusiveQueues(write_connections(*process, *connection))
@@ -75,6 +85,12 @@ pub(super) fn read_change(
         }
         wire::RoutingChange::DeleteQueue(delete) => {
             RoutingChange::DeleteQueue { name: delete.name.into(), topic: reader.topic(&delete.topic)? }
+        }
+        wire::RoutingChange::DeleteIfUnused(wire::DeleteIfUnused { name, topic, epoch, step }) => {
+            let step = DELETION_STEPS.into_iter().find(|(number, _)| *number == step);
+            let (_, step) = reader.present(step, "step that this build knows")?;
+            let (topic, epoch) = (reader.topic(&topic)?, DeletionEpoch(epoch));
+            RoutingChange::DeleteIfUnused { name: name.into(), topic, epoch, step }
         }
         wire::RoutingChange::DeleteExclusiveQueues(connections) => {
             let (process, connection) = read_connections(&connections);
@@ -158,6 +174,7 @@ pub(super) fn write_queue(queue: &Queue) -> wire::Queue {
         arguments: write_arguments(&properties.arguments),
         never_adopts: properties.never_adopts,
         earlier_ttls: properties.earlier_ttls.iter().map(write_ttl).collect(),
+        deletion_epoch: properties.deletion_epoch.0,
         ..write_options(queue.own_options())
     }
 }
@@ -223,6 +240,7 @@ fn read_queue(reader: Reader, host: &HostName, queue: wire::Queue) -> Result<Que
         arguments: read_arguments(queue.arguments),
         never_adopts: queue.never_adopts,
         earlier_ttls: queue.earlier_ttls.iter().map(read_ttl).collect(),
+        deletion_epoch: DeletionEpoch(queue.deletion_epoch),
     };
     let topic = reader.topic(&queue.topic)?;
     Ok(Queue { host: host.clone(), name: queue.name.into(), topic, owns_topic: queue.owns_topic, properties })

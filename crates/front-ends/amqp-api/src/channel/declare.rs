@@ -105,7 +105,7 @@ impl Channel {
         let queues = &self.context.queues;
         let found = queues.find(to::DescribeTopic, name).await?;
         if found.queue().properties.options.expires_ms.is_some() {
-            queues.note_use(&found).await;
+            queues.note_use(&found).await?;
         }
         Ok((found.queue().name.to_string(), queues.count(&found).await?))
     }
@@ -125,10 +125,6 @@ impl Channel {
         };
         let (declared, is_new) = queues.declare_queue(&name, declaration).await?;
         let queue = declared.queue();
-        // The client may be about to consume an auto-delete queue that has just lost its consumers.
-        if !is_new && (queue.properties.is_auto_delete || queue.properties.options.expires_ms.is_some()) {
-            queues.note_use(&declared).await;
-        }
         // A new queue has neither messages nor consumers.
         let backlog =
             if is_new && queue.owns_topic { ShareBacklog::default() } else { queues.count(&declared).await? };

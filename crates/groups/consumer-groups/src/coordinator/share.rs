@@ -53,6 +53,9 @@ impl DecisionBuilder<'_> {
         }
         self.renew_share_session(group, consumer);
         self.log_first_consumer(request);
+        if let Some(dispatcher) = self.coordinator.shares.get_mut(group).filter(|_| request.is_declaration()) {
+            dispatcher.note_declaration(self.now.uptime);
+        }
         let ranked = self.queue(group).filter(|(_, rules)| rules.has_priorities);
         let unranked = ranked.and_then(|(queue, rules)| {
             let first = self.coordinator.shares.get(group)?.first_unranked(queue, rules)?;
@@ -317,6 +320,15 @@ impl DecisionBuilder<'_> {
         self.coordinator.deadlines.clear(Due::ShareSession(group.clone(), consumer.clone()));
         self.give_back(group, received, Duration::ZERO);
         self.hand_out(group);
+    }
+
+    /// Removes a consumer whose session has ended.
+    pub(super) fn expire_share_consumer(&mut self, group: &GroupName, consumer: &MemberId) {
+        let timeout = self.coordinator.config.session_timeout;
+        if let Some(dispatcher) = self.coordinator.shares.get_mut(group) {
+            dispatcher.note_timeout(consumer, timeout, self.now.uptime);
+        }
+        self.remove_share_consumer(group, consumer, None);
     }
 
     /// Ends the period in which consumers can claim the records that they held under the previous coordinator.

@@ -17,7 +17,7 @@ impl DecisionBuilder<'_> {
                 Due::Sync(group) => self.fence_unsynced(&group),
                 Due::Revocation(group, member) => self.fence_if_unrevoked(&group, &member),
                 Due::Assignment(group) => self.topics_may_have_changed(&group),
-                Due::ShareSession(group, consumer) => self.remove_share_consumer(&group, &consumer, None),
+                Due::ShareSession(group, consumer) => self.expire_share_consumer(&group, &consumer),
                 Due::ShareClaims(group) => self.end_share_claims(&group),
                 Due::ShareDelay(group) => self.hand_out(&group),
                 Due::ShareLeases(group) => self.expire_leases(&group),

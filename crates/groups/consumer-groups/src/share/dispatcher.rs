@@ -53,6 +53,7 @@ pub(crate) struct Dispatcher {
     used_at: Option<Uptime>,
     /// Whether there was a consumer without which an auto-delete queue is deleted.
     had_consumers: bool,
+    declared_at: Option<Uptime>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -121,6 +122,8 @@ impl Dispatcher {
     /// Makes the records that no consumer has claimed since the takeover available for delivery.
     pub(crate) fn end_claims(&mut self, group: &ShareGroup, now: Now) {
         (self.is_claiming, self.has_waiting) = (false, false);
+        // The previous coordinator may have noted a use just before it failed.
+        self.used_at = Some(now.uptime);
         for (partition, deliveries) in &mut self.partitions {
             let Some(ledger) = group.ledger(*partition) else { continue };
             deliveries.next = ledger.floor();
@@ -159,6 +162,20 @@ impl Dispatcher {
         if let Some(consumer) = self.consumers.get(consumer) {
             self.used_at = Some(now);
             self.had_consumers |= !consumer.keeps_queue && !consumer.is_worker;
+        }
+    }
+
+    /// In RabbitMQ, an auto-delete queue goes with its last consumer, and a later declaration creates one that waits for its
+    /// first. Consumers that have ended therefore no longer count. Those that are alive count again with their next request.
+    pub(crate) fn note_declaration(&mut self, now: Uptime) {
+        (self.had_consumers, self.declared_at) = (false, Some(now));
+    }
+
+    /// Makes the removal of a consumer that has been silent for `timeout` not count for an auto-delete queue, if that was
+    /// declared in this time. The consumer had probably ended before.
+    pub(crate) fn note_timeout(&mut self, consumer: &MemberId, timeout: Duration, now: Uptime) {
+        if let Some(found) = self.consumers.get_mut(consumer) {
+            found.keeps_queue |= self.declared_at.is_some_and(|at| now <= at.plus(timeout));
         }
     }
 

@@ -11,7 +11,7 @@ pub(in crate::codec) struct ChangeRouting {
     /// Replicas of a new queue's topic.
     #[prost(uint64, repeated, tag = "2")]
     pub(in crate::codec) replicas: Vec<u64>,
-    #[prost(oneof = "RoutingChange", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "RoutingChange", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub(in crate::codec) change: Option<RoutingChange>,
 }
 
@@ -43,6 +43,9 @@ pub(in crate::codec) enum RoutingChange {
     /// Added in feature level 19.
     #[prost(string, tag = "13")]
     DeleteOperatorPolicy(String),
+    /// Added in feature level 21.
+    #[prost(message, tag = "14")]
+    DeleteIfUnused(DeleteIfUnused),
 }
 
 /// Settings for several queues. Added in feature level 11.
@@ -100,6 +103,19 @@ pub(in crate::codec) struct DeleteQueue {
     pub(in crate::codec) name: String,
     #[prost(bytes = "vec", tag = "2")]
     pub(in crate::codec) topic: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::codec) struct DeleteIfUnused {
+    #[prost(string, tag = "1")]
+    pub(in crate::codec) name: String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(in crate::codec) topic: Vec<u8>,
+    #[prost(uint64, tag = "3")]
+    pub(in crate::codec) epoch: u64,
+    /// 1 announces the deletion, 2 cancels it, and 3 carries it out.
+    #[prost(uint32, tag = "4")]
+    pub(in crate::codec) step: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -200,6 +216,9 @@ pub(in crate::codec) struct Queue {
     /// Added in feature level 20.
     #[prost(message, repeated, tag = "27")]
     pub(in crate::codec) earlier_ttls: Vec<EarlierTtl>,
+    /// Added in feature level 21.
+    #[prost(uint64, tag = "28")]
+    pub(in crate::codec) deletion_epoch: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
