@@ -55,6 +55,7 @@ impl FrontEnds {
         forwarding: Forwarding,
         connections: OpenConnections,
         config: &NodeConfig,
+        classic_delivery_count: bool,
         stopping: CancellationToken,
     ) -> Self {
         let (oidc, audience_claim) = (config.oidc.clone(), config.oidc_audience_claim.clone());
@@ -68,6 +69,7 @@ impl FrontEnds {
             gateway.clone(),
             forwarding.clone(),
             queues.clone(),
+            classic_delivery_count,
             stopping.clone(),
         );
         let management = Management::new(Arc::clone(&broker), engine.clone());

@@ -78,6 +78,8 @@ pub struct StartOptions {
     pub shown_settings: Vec<(String, String)>,
     /// Returns the newest warnings and errors of the process, for the same command.
     pub recent_problems: Option<fn() -> Vec<String>>,
+    /// Whether classic queues add the header `x-delivery-count` too, unlike in RabbitMQ.
+    pub amqp_classic_delivery_count: bool,
 }
 
 /// A running node.

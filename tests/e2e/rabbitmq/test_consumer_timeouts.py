@@ -34,8 +34,7 @@ def test_the_consumer_decides_before_the_queue_and_the_queue_before_the_policy(b
         consumers[queue] = Subscription(channel, queue, of_consumer, acks=False).until(b"job")
     for queue in returned:
         consumers[queue].until_cancelled()
-        method, properties, _ = next_message(channel, queue)
-        assert (method.redelivered, properties.headers["x-delivery-count"]) == (True, 1), queue
+        assert next_message(channel, queue)[0].redelivered, queue
     # These have held their messages for longer.
     for queue in kept:
         assert (consumers[queue].is_cancelled, channel.basic_get(queue)[0]) == (False, None), queue

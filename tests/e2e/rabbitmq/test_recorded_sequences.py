@@ -3,7 +3,8 @@
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
-from differential import recording
+import pytest
+from differential import recording, refusals
 from differential.broker import Broker
 from differential.comparison import Comparison, Verdict
 from differential.pace import Overrun
@@ -36,4 +37,10 @@ def test_the_same_messages_survive_as_in_rabbitmq(broker, record_property):
                 record_property("skipped", skipped(file.name, "the machine is too slow for its time limits"))
             elif found.verdict != Verdict.SAME:
                 differences.append(f"{file.name}: {found.verdict}\n{found}")
+    assert not differences, "\n".join(differences)
+
+
+@pytest.mark.quick
+def test_refusals_begin_with_the_words_of_rabbitmq(broker):
+    differences = refusals.differences(Broker(broker.ports["amqp"][0], broker.ports["http"][0]))
     assert not differences, "\n".join(differences)

@@ -1,6 +1,7 @@
 //! Parses the arguments of consumers.
 
-use highwater_amqp_wire::{ReplyCode, Table, Value};
+use highwater_amqp_wire::Table;
+use highwater_routing::RoutingError;
 
 use crate::exception::Exception;
 
@@ -9,9 +10,5 @@ pub(crate) fn consumer_priority(arguments: &Table) -> Result<i32, Exception> {
     const PRIORITY: &str = "x-priority";
     let Some(value) = arguments.get(PRIORITY) else { return Ok(0) };
     let priority = value.as_integer().and_then(|priority| i32::try_from(priority).ok());
-    priority.ok_or_else(|| invalid(PRIORITY, &value))
-}
-
-fn invalid(name: &str, value: &Value<'_>) -> Exception {
-    Exception::new(ReplyCode::PreconditionFailed, format!("invalid arg '{name}': {value:?}"))
+    priority.ok_or_else(|| RoutingError::invalid(PRIORITY, "it must be a whole number").into())
 }

@@ -25,6 +25,7 @@ use highwater_queues::blocking::Blocking;
 use highwater_queues::confirms::Confirms;
 use highwater_queues::publishing::Publishing;
 use highwater_queues::{Deliverer, Publication, QueueSession};
+use highwater_routing::Destination;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
@@ -216,7 +217,10 @@ impl Channel {
                 // The messages published before this command must not wait for it.
                 self.publishing.send();
             }
-            if self.handle(command, counted).await.map_err(|exception| exception.caused_by(id))? {
+            let subject = self.subject_of(&command.method);
+            let handled = self.handle(command, counted).await;
+            let host = self.context.queues.host();
+            if handled.map_err(|exception| exception.caused_by(id).in_rabbitmqs_words(subject, host))? {
                 return Ok(true);
             }
             if may_take_long {
@@ -255,7 +259,10 @@ impl Channel {
             Method::BasicRecoverAsync(recover) => self.recover(recover.requeue).await?,
             Method::BasicQos(qos) => {
                 if qos.prefetch_size != 0 {
-                    return Err(Exception::not_implemented("a prefetch_size other than 0"));
+                    return Err(Exception::not_implemented(&format!(
+                        "prefetch_size!=0 ({})",
+                        qos.prefetch_size
+                    )));
                 }
                 self.consumers.set_prefetch(qos.prefetch_count, qos.global);
                 self.reply(BasicQosOk {});
@@ -277,7 +284,7 @@ impl Channel {
             Method::ChannelFlow(flow) if flow.active => {
                 self.reply(ChannelFlowOk { active: true });
             }
-            Method::ChannelFlow(_) => return Err(Exception::not_implemented("channel.flow with active=false")),
+            Method::ChannelFlow(_) => return Err(Exception::not_implemented("active=false")),
             Method::ChannelClose(_) => {
                 self.finish_publishing().await?;
                 return Ok(true);
@@ -316,6 +323,21 @@ impl Channel {
         if !nowait {
             self.reply(method);
         }
+    }
+
+    /// Returns the queue or the exchange that a method's error has to name.
+    fn subject_of(&self, method: &Method) -> Option<Destination> {
+        let queue = match method {
+            Method::ExchangeDeclare(declare) => {
+                return Some(Destination::Exchange(declare.exchange.as_str().into()));
+            }
+            Method::QueueDeclare(declare) => &declare.queue,
+            Method::QueuePurge(purge) => &purge.queue,
+            Method::BasicConsume(consume) => &consume.queue,
+            Method::BasicGet(get) => &get.queue,
+            _ => return None,
+        };
+        Some(Destination::Queue(self.queue_name(queue).unwrap_or_default().into()))
     }
 
     /// Returns the name of the queue that a method refers to. If `named` is empty, this is the last declared queue.

@@ -2,8 +2,10 @@
 
 use highwater_amqp_wire::{DecodeError, MethodId, ReplyCode};
 use highwater_gateway::{BrokerError, QueueError};
-use highwater_routing::{HostName, RoutingError, RoutingErrorKind};
+use highwater_routing::{Destination, HostName, RoutingError, RoutingErrorKind};
 use highwater_types::ErrorCode;
+
+use crate::rabbitmq_words;
 
 /// Why a channel or a connection is closed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -13,16 +15,42 @@ pub(crate) struct Exception {
     pub(crate) reason: String,
     /// The method that caused the error.
     pub(crate) method: Option<MethodId>,
+    cause: Option<Cause>,
+}
+
+/// What [`Exception::in_rabbitmqs_words`] needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Cause {
+    Routing(Box<RoutingError>),
+    Broker(ErrorCode),
 }
 
 impl Exception {
     pub(crate) fn new(code: ReplyCode, reason: impl Into<String>) -> Self {
-        Self { code, reason: reason.into(), method: None }
+        Self { code, reason: reason.into(), method: None, cause: None }
     }
 
-    /// Returns the error for an unsupported feature.
-    pub(crate) fn not_implemented(feature: &str) -> Self {
-        Self::new(ReplyCode::NotImplemented, format!("{feature} is not supported"))
+    /// Returns the error for an unsupported option, which is written as RabbitMQ does.
+    pub(crate) fn not_implemented(option: &str) -> Self {
+        Self::new(ReplyCode::NotImplemented, format!("{option} is not supported"))
+    }
+
+    /// `subject` is the queue or the exchange that the request names.
+    pub(crate) fn in_rabbitmqs_words(self, subject: Option<Destination>, host: &HostName) -> Self {
+        let reason = match (&self.cause, subject) {
+            (Some(Cause::Routing(error)), subject) => rabbitmq_words::refusal(error, subject.as_ref(), host),
+            (Some(Cause::Broker(ErrorCode::InstanceInUse)), Some(queue)) => {
+                format!(
+                    "{queue} in vhost '{host}' in exclusive use; `highwater queue describe` shows its consumers"
+                )
+            }
+            // The queue was deleted during the request.
+            (Some(Cause::Broker(_)), Some(queue)) if self.code == ReplyCode::NotFound => {
+                rabbitmq_words::refusal(&RoutingError::NotFound(queue), None, host)
+            }
+            _ => return self,
+        };
+        Self { reason, ..self }
     }
 
     pub(crate) fn host_deleted(host: &HostName) -> Self {
@@ -42,7 +70,7 @@ impl Exception {
 
 impl From<DecodeError> for Exception {
     fn from(error: DecodeError) -> Self {
-        Self { code: error.reply_code(), reason: error.to_string(), method: error.method() }
+        Self { code: error.reply_code(), reason: error.to_string(), method: error.method(), cause: None }
     }
 }
 
@@ -57,7 +85,8 @@ impl From<RoutingError> for Exception {
             RoutingErrorKind::PreconditionFailed => ReplyCode::PreconditionFailed,
             RoutingErrorKind::AccessRefused => ReplyCode::AccessRefused,
         };
-        Self::new(code, error.to_string())
+        let exception = Self::new(code, error.to_string());
+        Self { cause: Some(Cause::Routing(Box::new(error))), ..exception }
     }
 }
 
@@ -75,7 +104,7 @@ impl From<BrokerError> for Exception {
             code if code.is_retriable() => ReplyCode::ResourceError,
             _ => ReplyCode::PreconditionFailed,
         };
-        Self::new(code, error.to_string())
+        Self { cause: Some(Cause::Broker(error.code)), ..Self::new(code, error.to_string()) }
     }
 }
 

@@ -17,6 +17,7 @@ mod listing;
 mod occupancy;
 mod out_of_touch;
 mod outbox;
+mod rabbitmq_words;
 
 use std::sync::Arc;
 

@@ -139,7 +139,7 @@ async fn settle(
 fn describe(delivery: &Delivery, behind: u64, shown_bytes: usize, allows_text: bool) -> Value {
     let message = &delivery.message;
     let (body, mut properties) = (message.content.body.concat(), message.content.properties.clone());
-    set_delivery_count(&mut properties, delivery.returns);
+    set_delivery_count(&mut properties, delivery.shown_returns);
     let shown = &body[..body.len().min(shown_bytes)];
     let (payload, encoding) = match str::from_utf8(shown) {
         Ok(text) if allows_text => (text.to_owned(), "string"),

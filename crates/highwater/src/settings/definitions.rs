@@ -366,6 +366,16 @@ pub(crate) const SETTINGS: &[Setting] = &[
         store: |config, value| config.node.amqp_allows_plaintext_passwords = value.switch(),
     },
     Setting {
+        name: "amqp.classic_delivery_count",
+        kind: Kind::Switch,
+        default: Is("false"),
+        example: "true",
+        documentation: "A classic queue adds the header x-delivery-count to a returned message, as up to version \
+                        0.5.0. In RabbitMQ, only quorum queues do, and some libraries fail on a header with a \
+                        number.",
+        store: |config, value| config.amqp_classic_delivery_count = value.switch(),
+    },
+    Setting {
         name: "definitions.file",
         kind: Kind::File,
         default: Unset,

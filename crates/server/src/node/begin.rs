@@ -53,8 +53,9 @@ impl Node {
         config: NodeConfig,
         environment: NodeEnvironment,
         bucket: Option<Arc<dyn Bucket>>,
-        StartOptions { journal_dir, before_ready, shown_settings, recent_problems, .. }: StartOptions,
+        options: StartOptions,
     ) -> Result<Self, StartError> {
+        let StartOptions { journal_dir, before_ready, shown_settings, recent_problems, .. } = options;
         let restore_bucket = open_restore_bucket(&config)?;
         let import = ImportAtStart::read(&config)?;
         let mut node = StartingNode::new(config, &environment);
@@ -95,7 +96,9 @@ impl Node {
         };
         let started = node.start_broker(start, &mut incoming, &contacts).await?;
         let amqp = environment.amqp.map(|listener| node.ports.accept("amqp", listener));
-        let (front_ends, grpc) = node.start_front_ends(&started.broker, &contacts, &http_port).await?;
+        let (front_ends, grpc) = node
+            .start_front_ends(&started.broker, &contacts, &http_port, options.amqp_classic_delivery_count)
+            .await?;
 
         let inviting = invite_empty_nodes::run(Arc::clone(&started.broker), channels);
         tokio::spawn(node.stopping.clone().run_until_cancelled_owned(inviting));
@@ -262,12 +265,14 @@ impl StartingNode {
         broker: &Arc<Broker>,
         contacts: &Contacts,
         http_port: &HttpPort,
+        classic_delivery_count: bool,
     ) -> Result<(FrontEnds, Grpc), StartError> {
         let front_ends = FrontEnds::new(
             Arc::clone(broker),
             contacts.forwarding.clone(),
             self.ports.open.clone(),
             &self.config,
+            classic_delivery_count,
             self.stopping.clone(),
         );
         self.readiness.set_access(front_ends.gateway.access().clone());

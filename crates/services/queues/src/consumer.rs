@@ -15,6 +15,7 @@ use highwater_consumer_groups::share::{PartitionLog, ShareDelivery};
 use highwater_gateway::convert::broker_error::shutting_down;
 use highwater_records::Record;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 pub(crate) use self::feed::Feed;
@@ -58,6 +59,8 @@ pub struct Message {
     /// The log from which the record was read. `None` for a stream, whose messages are never needed again.
     pub(crate) log: Option<Arc<QueueLog>>,
     pub(crate) held: Held,
+    /// Since when the consumer has had a place for it. `None` for a stream.
+    pub(crate) awaited_since: Option<Instant>,
 }
 
 impl Message {

@@ -82,6 +82,8 @@ pub(crate) struct Shared {
     pub(crate) reported: ReportedLogs,
     pub(crate) idle_producers: Mutex<Vec<Producer>>,
     pub(crate) stream_consumers: ConsumerCounts,
+    /// The setting `amqp.classic_delivery_count`.
+    pub(crate) counts_classic_deliveries: bool,
     pub(crate) stopping: CancellationToken,
 }
 
@@ -93,6 +95,7 @@ impl QueueEngine {
         gateway: Gateway,
         forwarding: Forwarding,
         memory: OutboundBudget,
+        counts_classic_deliveries: bool,
         stopping: CancellationToken,
     ) -> Self {
         let calls = CoordinatorCalls::new(Arc::clone(&broker), forwarding.clone());
@@ -115,6 +118,7 @@ impl QueueEngine {
             detached: DetachedWork::new(stopping.clone()),
             oldest: OldestMessages::default(),
             traffic: Traffic::default(),
+            counts_classic_deliveries,
             stopping,
         });
         let reporting = Arc::clone(&shared);
@@ -291,7 +295,11 @@ impl QueueEngine {
                 logs: vec![self.find_ends(queue).await?],
                 held: Vec::new(),
             };
-            self.0.calls.join(request).await.map(drop)
+            match retry(LEADER_TIMEOUT, || self.0.calls.join(request.clone())).await {
+                // A consumer has exclusive access, so the queue is in use anyway.
+                Err(error) if error.code == ErrorCode::InstanceInUse => Ok(()),
+                joined => joined.map(drop),
+            }
         })
     }
 

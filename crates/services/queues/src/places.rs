@@ -12,6 +12,7 @@ use std::task::{Context, Poll, Waker};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// Places for the messages of one consumer's client.
 #[derive(Debug, Default)]
@@ -38,6 +39,7 @@ struct Shared {
     line: VecDeque<Arc<Notify>>,
     /// The task that waits in [`SharedPlaces::poll_free`].
     watcher: Option<Waker>,
+    freed_at: Option<Instant>,
 }
 
 impl SharedPlaces {
@@ -111,7 +113,13 @@ impl Places {
         self.freed.notify_one();
         let mut shared = self.shared.state.lock();
         shared.taken -= 1;
+        shared.freed_at = Some(Instant::now());
         shared.wake_line();
+    }
+
+    /// Returns when a place was last freed, by this consumer or by one with which it shares them.
+    pub(crate) fn freed_at(&self) -> Option<Instant> {
+        self.shared.state.lock().freed_at
     }
 
     /// Returns how many more messages the client can hold if the consumer has `capacity` places.
@@ -167,7 +175,7 @@ mod tests {
     use std::future::poll_fn;
     use std::time::Duration;
 
-    use tokio::time::{Instant, sleep, timeout};
+    use tokio::time::{sleep, timeout};
 
     use super::*;
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from harness import DevCluster, seed, workspace
 from harness.rabbitmq import RabbitMq
 
+from . import refusals
 from .broker import Broker
 from .campaign import run_campaign
 from .generator import Generator
@@ -54,6 +55,7 @@ def main(options: argparse.Namespace) -> None:
         running.callback(pool.shutdown, wait=False, cancel_futures=True)
         if options.record:
             list(pool.map(lambda name: record(rabbitmq, name, sequences[name]), sequences))
+            refusals.record(rabbitmq)
         else:
             run_campaign(Trial(rabbitmq, other, options.jobs), pool, sequences, options.shrink)
 

@@ -12,6 +12,7 @@ from rabbitmq.brokers import Management, confirming, path
 from .broker import Broker
 from .outcome import Outcome
 from .pace import Pace
+from .refusals import common_words, reply_text
 from .steps import DEAD_EXCHANGE, DEAD_QUEUE, POLICY_PRIORITIES, QUEUES, WORK_QUEUES, Options, Step, Verb, values
 from .worker import Worker
 
@@ -83,7 +84,8 @@ class Player:
         try:
             return self._send(step.verb, step.name, int(options.pop("count", 1)), options)
         except ChannelClosedByBroker as error:
-            return f"error {error.reply_code}"
+            # Highwater's advice follows a semicolon.
+            return f"error {common_words(reply_text(error, self._host))}".partition(";")[0].replace(":", "")
 
     def _send(self, verb: Verb, name: str, count: int, options: dict[str, int | str]) -> str:
         match verb:

@@ -13,7 +13,7 @@ class Worker:
         self._channel: Any = None
         # The number of each unacknowledged message, by delivery tag.
         self._held: dict[int, int] = {}
-        self._arrivals: list[int] = []
+        self._arrivals: list[str] = []
 
     def get(self) -> bool:
         method, properties, body = self._open().basic_get(self._queue)
@@ -44,8 +44,8 @@ class Worker:
             else:
                 self._channel.basic_nack(tag, multiple=True, requeue=requeue)
 
-    def arrivals(self) -> list[int]:
-        """Returns the messages that were delivered since the last call."""
+    def arrivals(self) -> list[str]:
+        """Returns the messages that were delivered since the last call, each with its headers."""
         arrivals, self._arrivals = self._arrivals, []
         return arrivals
 
@@ -65,9 +65,9 @@ class Worker:
             self._held.clear()
         return self._channel
 
-    def _receive(self, _channel: Any, method: Any, _properties: Any, body: bytes) -> None:
+    def _receive(self, _channel: Any, method: Any, properties: Any, body: bytes) -> None:
         self._held[method.delivery_tag] = int(body)
-        self._arrivals.append(int(body))
+        self._arrivals.append(f"{int(body)}{_shown(properties.headers) if properties.headers else ''}")
 
     def _release(self, count: int) -> int | None:
         """Forgets the oldest deliveries, and returns the last of their tags."""
@@ -76,3 +76,11 @@ class Worker:
         for tag in tags:
             del self._held[tag]
         return max(tags, default=None)
+
+
+def _shown(value: object) -> str:
+    """Leaves out the times of deaths, and the times to live, which depend on the pace."""
+    if isinstance(value, dict):
+        fields = (name if name in ("time", "original-expiration") else f"{name}={_shown(value[name])}" for name in sorted(value))
+        return f"{{{','.join(fields)}}}"
+    return f"[{','.join(map(_shown, value))}]" if isinstance(value, list) else str(value)

@@ -130,8 +130,9 @@ impl Channel {
         match (settlement, rejectable) {
             (Settlement::Requeue, _) => held.give_back(Duration::ZERO),
             (Settlement::Reject, Some(rejected)) => {
+                let returns = self.deliverer.shown_returns_of(&rejected);
                 let amend = |message: &mut PublishedMessage| {
-                    set_delivery_count(&mut message.content.properties, rejected.returns())
+                    set_delivery_count(&mut message.content.properties, returns)
                 };
                 self.deliverer.reject(&rejected, held, None, amend).await?;
             }
@@ -144,7 +145,7 @@ impl Channel {
     /// Returns all unacknowledged messages to their queues.
     pub(super) async fn recover(&mut self, requeue: bool) -> Result<(), Exception> {
         if !requeue {
-            return Err(Exception::not_implemented("basic.recover with requeue=false"));
+            return Err(Exception::not_implemented("requeue=false"));
         }
         for (_, delivered) in self.unacknowledged.take(0, true)? {
             self.settle(delivered, Settlement::Requeue).await?;

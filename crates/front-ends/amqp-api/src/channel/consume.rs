@@ -314,7 +314,7 @@ impl Channel {
             },
             Err(error) => Err(error),
         };
-        let Delivery { mut message, returns, is_redelivered, held, rejectable, .. } = match opened {
+        let Delivery { mut message, shown_returns, is_redelivered, held, rejectable, .. } = match opened {
             Ok(Some(delivery)) => delivery,
             Ok(None) => return Ok(()),
             Err(error) => {
@@ -323,7 +323,7 @@ impl Channel {
                 return Ok(());
             }
         };
-        set_delivery_count(&mut message.content.properties, returns);
+        set_delivery_count(&mut message.content.properties, shown_returns);
         let deadline = Deadline::new(consumer.grant.queue(), consumer.timeout_ms, Some(consumer.number));
         let delivery_tag = self.unacknowledged.next_tag();
         let deliver = BasicDeliver {
@@ -357,7 +357,7 @@ impl Channel {
         let grant = queues.find(to::Consume, &name).await?;
         refuse_stream(grant.queue(), "basic.get")?;
         self.deliverer.meter.ready().await;
-        let Delivery { mut message, returns, is_redelivered, held, rejectable, .. } = loop {
+        let Delivery { mut message, shown_returns, is_redelivered, held, rejectable, .. } = loop {
             let Some(message) = queues.take_one(&grant).await? else {
                 self.reply(BasicGetEmpty::default());
                 return Ok(());
@@ -366,7 +366,7 @@ impl Channel {
                 break delivery;
             }
         };
-        set_delivery_count(&mut message.content.properties, returns);
+        set_delivery_count(&mut message.content.properties, shown_returns);
         let waiting = queues.count(&grant).await?.waiting;
         let delivery_tag = self.unacknowledged.next_tag();
         let found = BasicGetOk {

@@ -40,8 +40,9 @@ impl Channel {
         }
         self.set_reply_address(&mut content.properties)?;
         self.check_user_id(&content.properties)?;
-        let copy_keys = take_copy_keys(&mut content.properties)
-            .map_err(|error| Exception::new(ReplyCode::PreconditionFailed, error.to_string()))?;
+        let copy_keys = take_copy_keys(&mut content.properties).map_err(|error| {
+            Exception::new(ReplyCode::PreconditionFailed, format!("invalid message: {error}"))
+        })?;
         let routed = self.context.queues.route(
             exchange,
             routing_key,

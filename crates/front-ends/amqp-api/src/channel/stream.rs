@@ -78,5 +78,5 @@ fn filter(arguments: &Table) -> Result<Option<StreamFilter>, Exception> {
 }
 
 fn invalid(name: &str, expected: &str) -> Exception {
-    Exception::new(ReplyCode::PreconditionFailed, format!("invalid arg '{name}': it must be {expected}"))
+    highwater_routing::RoutingError::invalid(name, &format!("it must be {expected}")).into()
 }

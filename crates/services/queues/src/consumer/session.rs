@@ -77,6 +77,8 @@ pub(super) struct Session {
     renewed_at: Instant,
     has_joined: bool,
     has_sent_large: bool,
+    /// Since when the client has always had a free place. `None` if it has had none since the last message.
+    room_since: Option<Instant>,
     /// Time of the next heartbeat if the consumer requests no messages before.
     heartbeat_at: Instant,
     /// A request for deliveries that waits at the coordinator while there are none.
@@ -122,6 +124,7 @@ impl Session {
             known_capacity: Arc::default(),
             has_joined: false,
             has_sent_large: false,
+            room_since: None,
             heartbeat_at: Instant::now() + HEARTBEAT_INTERVAL,
             request: None,
             taken: received_taken,
@@ -160,7 +163,9 @@ impl Session {
             if self.batches.is_closed() {
                 return self.end(is_idle).await;
             }
-            let outcome = match (self.waiting.is_empty(), self.places_left()) {
+            let places_left = self.places_left();
+            self.room_since.take_if(|_| places_left == 0);
+            let outcome = match (self.waiting.is_empty(), places_left) {
                 (false, 1..) if self.is_renewal_due() => self.take(None).await,
                 (false, 1..) => self.deliver().await,
                 (true, 1..) if self.places.is_in_line() => self.use_turn().await,
@@ -290,15 +295,17 @@ impl Session {
         let places = Arc::clone(&self.places);
         let _taking = places.lock();
         let (mut batch, mut bytes) = (Vec::new(), 0);
-        let messages_max = self.places_left().min(BATCH_MESSAGES_MAX);
+        let (places_left, awaited_since) = (self.places_left(), self.room_since.or_else(|| places.freed_at()));
+        let messages_max = places_left.min(BATCH_MESSAGES_MAX);
         while let Some(record) = next.filter(|_| messages_max > 0)
             && let Some((delivery, held)) = self.hold_next(Arc::clone(outcomes))
         {
             bytes += record.value.as_ref().map_or(0, Bytes::len);
-            batch.push(Message { record, delivery, log: Some(Arc::clone(&self.log)), held });
+            batch.push(Message { record, delivery, log: Some(Arc::clone(&self.log)), held, awaited_since });
             let has_room = batch.len() < messages_max && bytes < BATCH_BYTES_MAX;
             next = self.waiting.front().filter(|_| has_room).and_then(|(next, _)| self.log.find(next));
         }
+        self.room_since = awaited_since.filter(|_| batch.len() < places_left);
         self.has_sent_large = bytes >= LARGE_MESSAGE_BYTES;
         if !batch.is_empty() {
             places.leave_line();
@@ -527,7 +534,7 @@ impl Session {
                         None => self.received.store(0, Relaxed),
                     }
                     self.add(joined);
-                    self.has_joined = true;
+                    (self.has_joined, self.room_since) = (true, Some(Instant::now()));
                     // If the log has grown since `reported` was read, report the new end. The coordinator may have
                     // ignored an earlier report, because the queue had no consumers.
                     if self.log.ends() != reported {

@@ -154,7 +154,7 @@ impl Reader {
             let delivery =
                 ShareDelivery { number: 0, partition, offset, returns: 0, is_redelivered: false, epoch };
             let held = Held::new(offset, delivery.number, epoch, Arc::clone(outcomes));
-            batch.push(Message { record, delivery, log: None, held });
+            batch.push(Message { record, delivery, log: None, held, awaited_since: None });
         }
         if !batch.is_empty() {
             places.leave_line();
