@@ -29,6 +29,8 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 pub(crate) use self::built_in::is_built_in;
 use self::linker::Linked;
 use self::map_positions::Knowledge;
+pub use self::map_positions::may_have_placeholders;
+pub(crate) use self::map_positions::with_visible_placeholders;
 use self::message_indexes::Candidates;
 use self::printer::Form;
 use self::types::Types;

@@ -100,6 +100,13 @@ impl Schema {
         }
     }
 
+    /// Returns a text whose descriptor keeps the placeholders as messages, for readers that skip the entries of maps in a
+    /// descriptor. Returns `None` if no entry precedes a message.
+    pub fn with_visible_placeholders(&self) -> Option<String> {
+        let (text, _) = self.with_map_positions().filter(|(_, positions)| !positions.entries.is_empty())?;
+        Some(crate::protobuf::with_visible_placeholders(text))
+    }
+
     /// Like [`Schema::canonical_text`], but also sorts whatever has no meaningful order.
     pub fn normalized_text(&self) -> String {
         in_its_format!(self, schema => schema.normalized_text())

@@ -5,6 +5,7 @@ mod compatibility;
 mod delete;
 mod ids;
 mod import;
+mod look_up;
 mod register;
 mod settings;
 #[cfg(test)]

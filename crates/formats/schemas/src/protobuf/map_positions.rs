@@ -42,6 +42,16 @@ pub(super) fn restore(file: &mut FileDescriptorProto, text: &str) -> Knowledge {
     knowledge
 }
 
+/// Returns false if a stored Protobuf text certainly has no placeholder. Parses nothing.
+pub fn may_have_placeholders(text: &str) -> bool {
+    text.contains(PLACEHOLDER_SUFFIX)
+}
+
+/// Renames the placeholders in a stored text, so that [`restore`] leaves them where they are, and puts the entries last.
+pub(crate) fn with_visible_placeholders(text: &str) -> String {
+    text.replace(&format!("Entry{PLACEHOLDER_SUFFIX} {{}}\n"), &format!("Entry{PLACEHOLDER_SUFFIX}_ {{}}\n"))
+}
+
 /// Returns the entries that precede a message, each with its index. Returns `None` if no message has both.
 pub(super) fn describe(file: &FileDescriptor) -> Option<String> {
     let mut description = None;

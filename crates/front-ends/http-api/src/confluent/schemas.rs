@@ -103,7 +103,31 @@ async fn look_up(call: &Call) -> Result<v1::GetSchemaResponse, Refusal> {
     }
     let mut found = call.caller.schemas().get_schema(request).await?.into_inner();
     resolve(call, found.id, &mut found.definition).await?;
+    if call.is_from_javascript
+        && call.query.wants_serialized()
+        && let Some(definition) = found.definition.as_mut().filter(|it| it.format == Format::Protobuf.name())
+        && let Some(descriptor) = descriptor_for_javascript(call, found.id).await?
+    {
+        definition.text = descriptor;
+    }
     Ok(found)
+}
+
+/// JavaScript's deserializer skips the entries of maps in a descriptor. It counts like the readers of the text only if the
+/// descriptor has the placeholders too. Returns `None` if the text has none.
+async fn descriptor_for_javascript(call: &Call, id: u32) -> Result<Option<String>, Refusal> {
+    let request = v1::GetSchemaRequest { id, include_imports: true, ..Default::default() };
+    let v1::GetSchemaResponse { definition, imports, .. } =
+        call.caller.schemas().get_schema(request).await?.into_inner();
+    let Some(definition) = definition.filter(|it| highwater_schemas::may_have_placeholders(&it.text)) else {
+        return Ok(None);
+    };
+    let serialize = move || {
+        let imports: Vec<_> = imports.iter().map(|it| Import { name: &it.name, text: &it.text }).collect();
+        let parse = |text: &str| highwater_schemas::Schema::parse(Format::Protobuf, text, &imports).ok();
+        parse(&parse(&definition.text)?.with_visible_placeholders()?)?.serialized()
+    };
+    Ok(PARSERS.run(Effort::Long, serialize).await)
 }
 
 /// Writes the references into an Avro schema, if the request has `format=resolved`.

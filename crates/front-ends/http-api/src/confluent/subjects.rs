@@ -1,6 +1,7 @@
 //! The routes below `/subjects` and `/compatibility`.
 
 use highwater_proto::v1;
+use highwater_schemas::{Format, may_have_placeholders};
 use prost::Message as _;
 use serde_json::json;
 
@@ -76,7 +77,13 @@ pub(super) async fn find(mut call: Call) -> Outcome {
 }
 
 pub(super) async fn get(call: Call) -> Outcome {
-    answer_version(&call, look_up(&call, named_version(&call)?).await?.version).await
+    let request = named_version(&call)?;
+    let version = if request.version == LATEST {
+        latest(&call, request).await?
+    } else {
+        look_up(&call, request).await?.version
+    };
+    answer_version(&call, version).await
 }
 
 pub(super) async fn get_text(call: Call) -> Outcome {
@@ -92,7 +99,35 @@ pub(super) async fn get_by_metadata(call: Call) -> Outcome {
     }
     let properties = keys.into_iter().zip(values).collect();
     let request = v1::GetSchemaVersionRequest { properties, ..named_version(&call)? };
-    answer_version(&call, look_up(&call, request).await?.version).await
+    answer_version(&call, latest(&call, request).await?).await
+}
+
+/// A producer writes with the id in this answer. JavaScript's gets the id that its own lookup of that schema would.
+async fn latest(
+    call: &Call,
+    request: v1::GetSchemaVersionRequest,
+) -> Result<Option<v1::SchemaVersion>, Refusal> {
+    let v1::GetSchemaVersionRequest { include_deleted, serialized, .. } = request;
+    if call.is_from_javascript {
+        let as_text =
+            look_up(call, v1::GetSchemaVersionRequest { serialized: false, ..request.clone() }).await?.version;
+        let v1::SchemaVersion { subject, definition, .. } = as_text.unwrap_or_default();
+        if definition
+            .as_ref()
+            .is_some_and(|it| it.format == Format::Protobuf.name() && may_have_placeholders(&it.text))
+        {
+            let request = v1::FindSchemaRequest {
+                subject,
+                definition,
+                include_deleted,
+                serialized,
+                skips_map_entries: true,
+                normalize: false,
+            };
+            return Ok(call.caller.schemas().find_schema(request).await?.into_inner().version);
+        }
+    }
+    Ok(look_up(call, request).await?.version)
 }
 
 pub(super) async fn list_referrers(call: Call) -> Outcome {

@@ -78,11 +78,8 @@ impl Candidate {
     }
 
     /// Like [`Candidate::find_in`], and also allows for the options that others drop. A registration must not, because a
-    /// user may have added or removed them.
-    ///
-    /// # Errors
-    /// Returns `UNKNOWN_SCHEMA` or `INVALID_SCHEMA`.
-    pub(crate) fn look_up<'a>(
+    /// user may have added or removed them. The last choice is a version that numbers its nested messages in another way.
+    pub(super) fn look_up<'a>(
         &self,
         catalog: &'a Catalog,
         subject: &Subject,
@@ -90,18 +87,18 @@ impl Candidate {
     ) -> Result<&'a Version, BrokerError> {
         let similar =
             |least| self.find(catalog, subject, among, Likeness::is_same_but_for_dropped_options, least);
-        if let Some(version) = self.find_in(catalog, subject, among).or_else(|| similar(Indexes::MayAgree)) {
+        let found = self.find_in(catalog, subject, among).or_else(|| similar(Indexes::MayAgree));
+        if let Some(version) = found.or_else(|| similar(Indexes::Differ)) {
             return Ok(version);
         }
         self.schema()?;
-        let message = match similar(Indexes::Differ) {
-            Some(Version { key, .. }) => format!(
-                "{key} has this schema, but numbers its nested messages in another way than this client, so its readers \
-                 would mistake them for each other: let this client register its schema too"
-            ),
-            None => format!("no version of subject '{subject}' has this schema"),
-        };
+        let message = format!("no version of subject '{subject}' has this schema");
         Err(BrokerError::new(ErrorCode::UnknownSchema, message))
+    }
+
+    /// Returns whether the placeholders of a stored schema would make its readers mistake this producer's nested messages.
+    pub(super) fn is_misread_with(&self, catalog: &Catalog, stored: &StoredSchema) -> bool {
+        has_placeholders(catalog, stored) && self.indexes(catalog, stored) == Indexes::Differ
     }
 
     /// Returns whether this is another spelling of a stored schema, with the same metadata and rules.

@@ -26,13 +26,13 @@ impl Draft<'_> {
     ) -> Result<Registered, BrokerError> {
         let mode = self.mode_of(subject);
         let existing = match mode {
-            Mode::ReadWrite => candidate.find_in(&self.catalog, subject, Among::Live),
-            _ => candidate.look_up(&self.catalog, subject, Among::Live).ok(),
+            Mode::ReadWrite => candidate.find_in(&self.catalog, subject, Among::Live).cloned(),
+            _ => self.look_up(subject, &candidate, Among::Live).ok(),
         };
         if let Some(version) =
             existing.filter(|version| expected.is_none_or(|number| number == version.key.number))
         {
-            return Ok(Registered::Existing(version.clone()));
+            return Ok(Registered::Existing(version));
         }
         candidate.schema()?;
         if mode != Mode::ReadWrite {
@@ -69,7 +69,7 @@ impl Draft<'_> {
     }
 
     /// One schema has one id in all subjects.
-    fn store(&mut self, mut candidate: Candidate) -> Result<SchemaId, BrokerError> {
+    pub(super) fn store(&mut self, mut candidate: Candidate) -> Result<SchemaId, BrokerError> {
         let positions = if self.keeps_map_positions { candidate.state_map_positions() } else { None };
         if let Some(id) = candidate.existing_id(&self.catalog, positions) {
             return Ok(id);

@@ -366,8 +366,14 @@ fn a_producer_that_skips_the_entries_of_maps_never_gets_an_id_with_placeholders(
         assert_eq!(registry.register("a", written_out.clone()), Ok((1, 1)));
         let candidate =
             Candidate::new(&registry.catalog, written_out.clone(), spelling).of_producer(skips, !skips);
-        let refusal = candidate.look_up(&registry.catalog, &subject, Among::Live).unwrap_err();
-        assert!(refusal.message.contains("numbers its nested messages in another way"), "{refusal}");
+        for _ in 0..2 {
+            let found = registry.decide(|draft| draft.look_up(&subject, &candidate, Among::Live)).unwrap();
+            assert_eq!((found.schema.id, found.key.number), (SchemaId(2), VersionNumber(1)));
+            assert!(!found.schema.definition.text.contains("Placeholder"));
+            let counts =
+                [Among::Live, Among::All].map(|among| registry.catalog.versions_of(&subject, among).count());
+            assert_eq!(counts, [1, 2], "the twin is hidden, and is added once");
+        }
         let registered = registry.decide(|draft| draft.register(&subject, candidate, None));
         assert!(
             matches!(registered, Ok(Registered::New(it)) if !it.schema.definition.text.contains("Placeholder"))

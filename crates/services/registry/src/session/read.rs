@@ -106,7 +106,8 @@ impl RegistrySession {
                 let candidate =
                     convert::candidate(&rights, catalog, &subject, request.definition.as_ref(), spelling)?;
                 let candidate = candidate.of_producer(request.skips_map_entries, request.normalize);
-                Ok((Arc::new(catalog.clone()), candidate.look_up(catalog, &subject, among)?.clone()))
+                let version = draft.look_up(&subject, &candidate, among)?;
+                Ok((Arc::new(draft.catalog().clone()), version))
             });
             let (catalog, version) = found.await?;
             let definition = self.definition(catalog, &version.schema, shape).await?;
