@@ -906,9 +906,11 @@ type BackupStatus struct {
 	// Only in a standby, which is an empty cluster with storage.restore_url: the time between two points of its source.
 	StandbyIntervalMs *uint64 `protobuf:"varint,22,opt,name=standby_interval_ms,json=standbyIntervalMs,proto3,oneof" json:"standby_interval_ms,omitempty"`
 	// Age of the newest consistent and complete point that a standby could restore. Absent if there is none.
-	StandbyAgeMs  *uint64 `protobuf:"varint,23,opt,name=standby_age_ms,json=standbyAgeMs,proto3,oneof" json:"standby_age_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StandbyAgeMs *uint64 `protobuf:"varint,23,opt,name=standby_age_ms,json=standbyAgeMs,proto3,oneof" json:"standby_age_ms,omitempty"`
+	// Deleted topics that keep needs_source true for as long as they can be brought back.
+	DeletedTopicsWithSource []string `protobuf:"bytes,24,rep,name=deleted_topics_with_source,json=deletedTopicsWithSource,proto3" json:"deleted_topics_with_source,omitempty"`
+	unknownFields           protoimpl.UnknownFields
+	sizeCache               protoimpl.SizeCache
 }
 
 func (x *BackupStatus) Reset() {
@@ -1046,6 +1048,13 @@ func (x *BackupStatus) GetStandbyAgeMs() uint64 {
 	return 0
 }
 
+func (x *BackupStatus) GetDeletedTopicsWithSource() []string {
+	if x != nil {
+		return x.DeletedTopicsWithSource
+	}
+	return nil
+}
+
 var File_highwater_v1_backup_service_proto protoreflect.FileDescriptor
 
 const file_highwater_v1_backup_service_proto_rawDesc = "" +
@@ -1117,7 +1126,7 @@ const file_highwater_v1_backup_service_proto_rawDesc = "" +
 	"\x10metadata_version\x18\b \x01(\x04H\x00R\x0fmetadataVersion\x88\x01\x01\x12#\n" +
 	"\ris_consistent\x18\x17 \x01(\bR\fisConsistent\x12N\n" +
 	"\x15last_consistent_point\x18\x18 \x01(\v2\x1a.highwater.v1.RestorePointR\x13lastConsistentPointB\x13\n" +
-	"\x11_metadata_version\"\x92\x05\n" +
+	"\x11_metadata_version\"\xcf\x05\n" +
 	"\fBackupStatus\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12$\n" +
 	"\vinterval_ms\x18\x02 \x01(\x04H\x00R\n" +
@@ -1136,7 +1145,8 @@ const file_highwater_v1_backup_service_proto_rawDesc = "" +
 	"\x0freturning_bytes\x18\x14 \x01(\x04R\x0ereturningBytes\x12-\n" +
 	"\x12returning_replicas\x18\x15 \x01(\rR\x11returningReplicas\x123\n" +
 	"\x13standby_interval_ms\x18\x16 \x01(\x04H\x02R\x11standbyIntervalMs\x88\x01\x01\x12)\n" +
-	"\x0estandby_age_ms\x18\x17 \x01(\x04H\x03R\fstandbyAgeMs\x88\x01\x01B\x0e\n" +
+	"\x0estandby_age_ms\x18\x17 \x01(\x04H\x03R\fstandbyAgeMs\x88\x01\x01\x12;\n" +
+	"\x1adeleted_topics_with_source\x18\x18 \x03(\tR\x17deletedTopicsWithSourceB\x0e\n" +
 	"\f_interval_msB\t\n" +
 	"\a_age_msB\x16\n" +
 	"\x14_standby_interval_msB\x11\n" +

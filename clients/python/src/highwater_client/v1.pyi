@@ -1635,7 +1635,7 @@ class Restore(_message.Message):
     def __init__(self, point: _Optional[_Union[RestorePoint, _Mapping]] = ..., topics: _Optional[int] = ..., queues: _Optional[int] = ..., users: _Optional[int] = ..., size_bytes: _Optional[int] = ..., stale_partitions: _Optional[int] = ..., pending_partitions: _Optional[int] = ..., metadata_version: _Optional[int] = ..., is_consistent: _Optional[bool] = ..., last_consistent_point: _Optional[_Union[RestorePoint, _Mapping]] = ...) -> None: ...
 
 class BackupStatus(_message.Message):
-    __slots__ = ("bucket", "interval_ms", "newest", "age_ms", "stale_partitions", "backlog_bytes", "cold_bytes", "borrowed_bytes", "problems", "lost_objects", "needs_source", "returning_bytes", "returning_replicas", "standby_interval_ms", "standby_age_ms")
+    __slots__ = ("bucket", "interval_ms", "newest", "age_ms", "stale_partitions", "backlog_bytes", "cold_bytes", "borrowed_bytes", "problems", "lost_objects", "needs_source", "returning_bytes", "returning_replicas", "standby_interval_ms", "standby_age_ms", "deleted_topics_with_source")
     BUCKET_FIELD_NUMBER: _ClassVar[int]
     INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
     NEWEST_FIELD_NUMBER: _ClassVar[int]
@@ -1651,6 +1651,7 @@ class BackupStatus(_message.Message):
     RETURNING_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     STANDBY_INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
     STANDBY_AGE_MS_FIELD_NUMBER: _ClassVar[int]
+    DELETED_TOPICS_WITH_SOURCE_FIELD_NUMBER: _ClassVar[int]
     bucket: str
     interval_ms: int
     newest: RestorePoint
@@ -1666,7 +1667,8 @@ class BackupStatus(_message.Message):
     returning_replicas: int
     standby_interval_ms: int
     standby_age_ms: int
-    def __init__(self, bucket: _Optional[str] = ..., interval_ms: _Optional[int] = ..., newest: _Optional[_Union[RestorePoint, _Mapping]] = ..., age_ms: _Optional[int] = ..., stale_partitions: _Optional[int] = ..., backlog_bytes: _Optional[int] = ..., cold_bytes: _Optional[int] = ..., borrowed_bytes: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ..., lost_objects: _Optional[_Iterable[str]] = ..., needs_source: _Optional[bool] = ..., returning_bytes: _Optional[int] = ..., returning_replicas: _Optional[int] = ..., standby_interval_ms: _Optional[int] = ..., standby_age_ms: _Optional[int] = ...) -> None: ...
+    deleted_topics_with_source: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, bucket: _Optional[str] = ..., interval_ms: _Optional[int] = ..., newest: _Optional[_Union[RestorePoint, _Mapping]] = ..., age_ms: _Optional[int] = ..., stale_partitions: _Optional[int] = ..., backlog_bytes: _Optional[int] = ..., cold_bytes: _Optional[int] = ..., borrowed_bytes: _Optional[int] = ..., problems: _Optional[_Iterable[str]] = ..., lost_objects: _Optional[_Iterable[str]] = ..., needs_source: _Optional[bool] = ..., returning_bytes: _Optional[int] = ..., returning_replicas: _Optional[int] = ..., standby_interval_ms: _Optional[int] = ..., standby_age_ms: _Optional[int] = ..., deleted_topics_with_source: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ErrorDetail(_message.Message):
     __slots__ = ("code", "message", "retriable", "topic", "partition", "metadata_version", "leader")

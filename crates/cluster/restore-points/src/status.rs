@@ -10,6 +10,7 @@ use highwater_types::{NodeId, RestorePointId};
 use tokio::time::timeout;
 
 use super::check_bucket::is_needed;
+use super::take_point::deleted_topics_with_source;
 use super::{Backups, Standby, Work};
 
 /// An operator gets the status at once, without the nodes that hang.
@@ -32,6 +33,8 @@ pub struct BackupStatus {
     pub stale_partitions: u32,
     /// Whether the folder of another cluster may still be needed.
     pub needs_source: bool,
+    /// The deleted topics that keep it so.
+    pub deleted_topics_with_source: Vec<String>,
     /// What the cluster would restore if it is a standby, and the age of that point.
     pub standby: Option<(Standby, Option<Duration>)>,
     /// This node's traffic with the bucket.
@@ -60,6 +63,9 @@ impl Backups {
             newest: records.newest.filter(|point| point.is_restorable).map(|point| (point, age(point))),
             stale_partitions: records.stale_partitions,
             needs_source: records.borrows_since.is_some(),
+            deleted_topics_with_source: deleted_topics_with_source(&image)
+                .filter(|_| records.borrows_since.is_some())
+                .collect(),
             standby: self.standby().map(|standby| (standby, standby.newest.map(age))),
             transfers: archive.map(|archive| archive.transfers()).unwrap_or_default(),
             reports: vec![(self.cluster.node(), self.report())],

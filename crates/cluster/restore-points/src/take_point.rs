@@ -212,12 +212,19 @@ fn deleted_topics(previous: &RestorePoint, image: &MetadataImage) -> BTreeMap<St
     deleted
 }
 
+/// Returns the deleted topics that may need the folder of another cluster if they are brought back.
+pub(super) fn deleted_topics_with_source(image: &MetadataImage) -> impl Iterator<Item = String> {
+    let may_return = image.deleted_topics().filter_map(|deleted| deleted.restorable.as_ref());
+    let with_source =
+        may_return.filter(|topic| topic.restored_from.is_some() || topic.config.is_remote_storage_enabled);
+    with_source.map(|topic| topic.name.to_string())
+}
+
 /// Returns whether the cluster is certain to need nothing in the folder of another one.
 fn is_self_contained(point: &RestorePoint, image: &MetadataImage) -> bool {
     let own = point.id.cluster.to_string();
-    let mut may_return = image.deleted_topics().filter_map(|deleted| deleted.restorable.as_ref());
     point.objects().all(|object| object.key.starts_with(&own))
-        && may_return.all(|topic| topic.restored_from.is_none() && !topic.config.is_remote_storage_enabled)
+        && deleted_topics_with_source(image).next().is_none()
         && image.partitions().all(|(id, topic, partition)| {
             let has_answered = topic.name.as_str() == GROUPS_TOPIC || point.entry(id).is_some();
             has_answered && partition.phase == PartitionPhase::Ready

@@ -103,6 +103,7 @@ pub(crate) fn backup_status(status: BackupStatus) -> v1::BackupStatus {
         age_ms: status.newest.map(|(_, age)| age.as_millis() as u64),
         stale_partitions: status.stale_partitions,
         needs_source: status.needs_source,
+        deleted_topics_with_source: status.deleted_topics_with_source,
         standby_interval_ms: status.standby.map(|(standby, _)| standby.interval.as_millis() as u64),
         standby_age_ms: status.standby.and_then(|(_, age)| age).map(|age| age.as_millis() as u64),
         ..v1::BackupStatus::default()

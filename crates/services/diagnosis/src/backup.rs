@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use highwater_proto::v1;
-use highwater_types::wording::{bytes, counted, span};
+use highwater_types::wording::{bytes, counted, name_list, span};
 use serde::{Deserialize, Serialize};
 
-use crate::findings::cluster_finding;
+use crate::findings::{NAMED_MAX, cluster_finding};
 use crate::{Finding, FindingKind};
 
 /// A point may miss one turn, and take a minute.
@@ -34,6 +34,8 @@ pub struct Backup {
     pub returning_replicas: u32,
     pub needs_source: bool,
     #[serde(default)]
+    pub deleted_topics_with_source: Vec<String>,
+    #[serde(default)]
     pub standby_interval_ms: Option<u64>,
     #[serde(default)]
     pub standby_age_ms: Option<u64>,
@@ -54,6 +56,7 @@ impl From<v1::BackupStatus> for Backup {
             returning_bytes: status.returning_bytes,
             returning_replicas: status.returning_replicas,
             needs_source: status.needs_source,
+            deleted_topics_with_source: status.deleted_topics_with_source,
             standby_interval_ms: status.standby_interval_ms,
             standby_age_ms: status.standby_age_ms,
             problems: status.problems,
@@ -133,6 +136,15 @@ impl Backup {
     fn source_notice(&self) -> Option<Finding> {
         if !self.needs_source {
             return None;
+        }
+        let deleted = &self.deleted_topics_with_source;
+        if self.borrowed_bytes == 0 && !deleted.is_empty() {
+            let names = name_list(deleted, deleted.len(), NAMED_MAX);
+            let message =
+                format!("a restore needs its source while these deleted topics can be brought back: {names}");
+            let next =
+                "keep the source's folder in the bucket until they have left `highwater topic list --deleted`";
+            return Some(cluster_finding(FindingKind::RestoreCopying, &message, next));
         }
         let message = match self.borrowed_bytes {
             0 => "a restore needs its source until the next restore point".to_owned(),

@@ -30,7 +30,7 @@ const DISK_LOW_PERCENT: u64 = 10;
 /// Remaining validity of a certificate below which a notice is shown.
 const CERTIFICATE_LOW: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// Maximum number of partitions named in a message. The rest are only counted.
-const NAMED_MAX: usize = 5;
+pub(crate) const NAMED_MAX: usize = 5;
 
 /// Machine-readable kind of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

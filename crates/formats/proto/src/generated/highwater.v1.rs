@@ -226,6 +226,11 @@ pub struct BackupStatus {
     /// Age of the newest consistent and complete point that a standby could restore. Absent if there is none.
     #[prost(uint64, optional, tag = "23")]
     pub standby_age_ms: ::core::option::Option<u64>,
+    /// Deleted topics that keep needs_source true for as long as they can be brought back.
+    #[prost(string, repeated, tag = "24")]
+    pub deleted_topics_with_source: ::prost::alloc::vec::Vec<
+        ::prost::alloc::string::String,
+    >,
 }
 /// Generated client implementations.
 pub mod backup_service_client {
