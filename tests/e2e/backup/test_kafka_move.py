@@ -183,3 +183,69 @@ def test_a_later_finish_undoes_nothing_in_highwater_and_opens_no_topic_with_a_re
     nodes.run("acl remove bob read --topic pay*")
     nodes.run(move(kafka, directory, "--finish"))
     assert (nodes.json("acl list"), nodes.json("quota list"), nodes.committed_offsets("billing")[0][0]) == ([], quotas, 3)
+
+
+def test_topics_and_groups_are_left_out_by_name(directory, start):
+    kafka, nodes = start(""), start(directory.url)
+    for topic in ["orders", "canary"]:
+        kafka.create_topic(topic, 1)
+        write(kafka, topic, ["first"])
+    commit(kafka, "orders", 1)
+    monitor = consumer(kafka, group_id="monitor")
+    monitor.subscribe(["orders"])
+    wait_for("it has joined", lambda: monitor.poll(0.1) is not None)
+    monitor.commit(asynchronous=False)
+    assert "'carary' of --exclude-topics" in nodes.attempt(move(kafka, directory, "--dry-run --exclude-topics carary")).stderr
+    nodes.run(move(kafka, directory, "--finish --exclude-topics can.* --exclude-groups monitor"))
+    assert ([it["name"] for it in nodes.json("topic list")], [it["group"] for it in nodes.json("group list")]) == (["orders"], ["billing"])
+
+
+def test_the_defaults_of_the_new_cluster_do_not_replace_the_moved_settings(directory, start):
+    kafka, nodes = start(""), start(directory.url)
+    kafka.create_topic("orders", 1)
+    nodes.run("cluster set message.timestamp.type=LogAppendTime")
+    nodes.run(move(kafka, directory, "--finish"))
+    assert re.search(r"message.timestamp.type +CreateTime", nodes.run("topic describe orders"))
+
+
+def test_the_dry_run_counts_the_rules_and_sees_a_group_that_runs_in_highwater(directory, start, tmp_path):
+    kafka, nodes = start(""), start(directory.url)
+    for cluster, topic in [(kafka, "orders"), (nodes, "own")]:
+        cluster.create_topic(topic, 1)
+        write(cluster, topic, ["first"])
+        rules = ", ".join(f"{{ topic = '{topic}-{number}', to = ['read'] }}" for number in range(5001))
+        (tmp_path / "rules.toml").write_text(f"users.ada.allow = [{rules}]")
+        cluster.run("apply", tmp_path / "rules.toml")
+    commit(kafka, "orders", 1)
+    member = consumer(nodes, group_id="billing")
+    member.subscribe(["own"])
+    wait_for("it has joined", lambda: member.poll(0.1) is not None)
+    for step in ["--dry-run", "--finish"]:
+        refusal = nodes.attempt(move(kafka, directory, step)).stderr
+        assert "would have 10002 access rules" in refusal and "members in Highwater: leave it out with --exclude-groups 'billing'" in refusal
+    assert [topic["name"] for topic in nodes.json("topic list")] == ["own"]
+
+
+def test_a_second_attempt_brings_the_offsets_that_have_risen_in_kafka(directory, start):
+    kafka, nodes = start(""), start(directory.url)
+    for topic in ["orders", "payouts"]:
+        kafka.create_topic(topic, 1)
+        write(kafka, topic, range(9))
+    commit(kafka, "payouts", 4)
+    nodes.run(move(kafka, directory, "--finish"))
+    write(kafka, "orders", ["late"])
+    commit(kafka, "payouts", 9)
+    found = nodes.attempt(move(kafka, directory, "--dry-run")).stderr
+    assert "orders has changed since it moved" in found and "billing has read on in Kafka since payouts moved" in found
+    nodes.run("topic delete orders --yes")
+    nodes.run(move(kafka, directory, "--finish"))
+    assert nodes.committed_offsets("billing")[0][0] == 9
+
+
+def test_the_status_names_a_deleted_rehearsal_that_still_needs_the_folder(directory, start):
+    kafka, nodes = start(""), start(directory.url)
+    kafka.create_topic("orders", 1)
+    write(kafka, "orders", ["first"])
+    nodes.run("topic restore orders --as orders-test --from", nodes.json(move(kafka, directory))["folder"])
+    nodes.run("topic delete orders-test --yes")
+    wait_for("the status names it", lambda: "can be brought back: orders-test" in nodes.attempt("cluster status").stdout)

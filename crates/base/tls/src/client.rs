@@ -9,6 +9,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{
     AlertDescription, CertificateError, DEFAULT_VERSIONS, Error as TlsError, RootCertStore,
@@ -17,6 +18,7 @@ use tokio_rustls::rustls::{
 use crate::credentials::{
     Credentials, CredentialsError, certificates, load_roots, private_key, provider, unusable_pair,
 };
+use crate::legacy_verifier::LegacyVerifier;
 use crate::pem_source::PemSource;
 use crate::web_trust::WebTrust;
 
@@ -56,6 +58,32 @@ impl ClientTls {
     /// Creates a client for a server outside the cluster, which negotiates no protocol.
     pub fn trusting(trust: WebTrust) -> Self {
         Self { config: Arc::new(trust.client_config()) }
+    }
+
+    /// Like [`ClientTls::trusting`], but accepts the old forms of certificates that Java's clients do, also in `identity`.
+    ///
+    /// # Errors
+    /// Returns an error that names the source and the problem.
+    pub fn for_legacy_certificates(
+        trust: WebTrust,
+        identity: Option<(&PemSource, &PemSource)>,
+    ) -> Result<Self, CredentialsError> {
+        let WebTrust { authorities, cryptography } = trust;
+        let verifier =
+            LegacyVerifier { authorities, algorithms: cryptography.signature_verification_algorithms };
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&cryptography))
+            .with_protocol_versions(DEFAULT_VERSIONS)
+            .expect("ring supports all versions")
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
+        let Some((certificate, key)) = identity else {
+            return Ok(Self::of(builder.with_no_client_auth(), b""));
+        };
+        let signer = cryptography.key_provider.load_private_key(private_key(key)?);
+        let signer = signer.map_err(|error| unusable_pair(&error, certificate, key))?;
+        // The usual way parses the certificate, and would refuse version 1.
+        let own = SingleCertAndKey::from(CertifiedKey::new(certificates(certificate, "certificate")?, signer));
+        Ok(Self::of(builder.with_client_cert_resolver(Arc::new(own)), b""))
     }
 
     /// Returns a client with the same certificates for another ALPN protocol ID.

@@ -17,6 +17,7 @@ mod certificate_owner;
 mod client;
 mod connector;
 mod credentials;
+mod legacy_verifier;
 mod node;
 mod node_dial;
 mod pem_source;

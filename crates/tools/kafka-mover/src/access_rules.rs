@@ -18,13 +18,16 @@ use highwater_kafka_wire::messages::describe_user_scram_credentials::{
 };
 use highwater_types::dynamic_settings::SUBJECT_MAPPING;
 use highwater_types::limits::ACCESS_NAME_BYTES_MAX;
+use highwater_types::wording::name_list;
 
 use crate::error::check;
 use crate::handover::Handover;
 use crate::kafka::Kafka;
+use crate::mover::NAMED_MAX;
 use crate::{MoveError, settings};
 
 const ALL: &str = "*";
+const OPEN_WITHOUT_RULE: &str = "allow.everyone.if.no.acl.found";
 /// Kafka's error code if it has no authorizer.
 const SECURITY_DISABLED: i16 = 54;
 const KINDS: [(i8, ResourceKind); 4] = resource_types(
@@ -56,6 +59,7 @@ pub(crate) struct AccessRules {
     pub(crate) warnings: Vec<String>,
     /// If there is any, no rule may be added.
     pub(crate) problems: Vec<String>,
+    has_authorizer: bool,
 }
 
 impl AccessRules {
@@ -72,7 +76,8 @@ impl AccessRules {
         };
         let (answer, mut rules): (DescribeAclsResponse, _) =
             (kafka.call_any(Api::DescribeAcls, &request).await?, Self::default());
-        if answer.error_code != SECURITY_DISABLED {
+        rules.has_authorizer = answer.error_code != SECURITY_DISABLED;
+        if rules.has_authorizer {
             check(answer.error_code, || "list the access rules, which --skip-rules leaves out".to_owned())?;
         }
         for resource in &answer.resources {
@@ -86,6 +91,51 @@ impl AccessRules {
             rules.compare_logins(kafka, admin).await?;
         }
         Ok(rules)
+    }
+
+    /// Warns if Kafka may let in clients that no rule names, because Highwater would refuse them.
+    pub(crate) async fn warn_of_open_topics(
+        &mut self,
+        kafka: &Kafka,
+        admin: &Admin,
+        topics: &[&String],
+    ) -> Result<(), MoveError> {
+        let status = admin.cluster_status().await?;
+        if status
+            .nodes
+            .iter()
+            .filter_map(|node| node.report.as_ref())
+            .all(|report| report.certificate_valid_for_ms.is_none())
+        {
+            return Ok(());
+        }
+        let advice = "Highwater denies what no rule allows, so add rules with `highwater acl add`";
+        if !self.has_authorizer {
+            self.warnings
+                .push(format!("Kafka has no authorizer, and lets every client do everything. {advice}"));
+            return Ok(());
+        }
+        // Kafka lists this setting only if it is set, and hides its value.
+        if settings::of_a_broker(kafka)
+            .await?
+            .get(OPEN_WITHOUT_RULE)
+            .is_some_and(|value| value.as_deref() != Some("false"))
+        {
+            let of_topics = || self.all.iter().filter(|rule| rule.resource() == ResourceKind::Topic);
+            let has_no_rule =
+                |topic: &&&String| !of_topics().any(|rule| covers(&rule.name, rule.prefix, topic));
+            let open: Vec<_> = topics.iter().filter(has_no_rule).map(|topic| (*topic).clone()).collect();
+            let examples = if open.is_empty() {
+                String::new()
+            } else {
+                format!(", such as {}", name_list(&open, open.len(), NAMED_MAX))
+            };
+            self.warnings.push(format!(
+                "Kafka sets {OPEN_WITHOUT_RULE}: if that is true, everybody may use the topics, groups and transactional ids \
+                 without a rule{examples}. {advice}"
+            ));
+        }
+        Ok(())
     }
 
     /// Finds the allow rules that an earlier run has added, that Kafka no longer has, and that would open one of `topics`.

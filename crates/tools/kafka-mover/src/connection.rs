@@ -152,11 +152,14 @@ async fn connect(source: &Source, address: &str) -> io::Result<Box<dyn Socket>> 
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     Ok(match &source.tls {
         Some(tls) => {
-            let connected = tls.connect(socket, host).await;
-            Box::new(
-                connected
-                    .map_err(|error| advised(&error, "does this port use TLS, and is --ca its authority?"))?,
-            )
+            let advice = match source.accepts_legacy_certificates {
+                true => "does this port use TLS, and is --ca its authority?",
+                false => {
+                    "does this port use TLS, and is --ca its authority? A certificate of version 1, or with the host only in \
+                     its common name, needs --legacy-certificates"
+                }
+            };
+            Box::new(tls.connect(socket, host).await.map_err(|error| advised(&error, advice))?)
         }
         None => Box::new(socket),
     })

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::batches::EPOCH;
+use crate::survey::Topic;
 
 /// The bucket has this as JSON, beside the point. Only fields with a default may be added.
 #[derive(Serialize, Deserialize)]
@@ -52,9 +53,14 @@ pub(crate) struct Cursor {
 }
 
 impl CopiedTopic {
-    /// An upgrade of Kafka gives an id to each topic that had none.
-    pub(crate) fn may_be_of(&self, kafka_id: Uuid) -> bool {
-        [kafka_id, Uuid::nil()].iter().any(|id| self.kafka_id == id.to_string())
+    /// Returns whether this is a copy of the topic, up to its ends. An upgrade of Kafka gives an id to each topic that had none.
+    pub(crate) fn is_complete(&self, topic: &Topic) -> bool {
+        [topic.id, Uuid::nil()].iter().any(|id| self.kafka_id == id.to_string())
+            && self
+                .partitions
+                .iter()
+                .map(CopiedPartition::next)
+                .eq(topic.partitions.iter().map(|partition| partition.end))
     }
 }
 

@@ -4,6 +4,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use highwater_types::Offset;
 
 use crate::fetch::ONE_BATCH_BYTES;
+use crate::finish::WRITTEN_LATE;
 use crate::folder::Folder;
 use crate::mover::Situation;
 use crate::pass::CONCURRENT_PARTITIONS;
@@ -20,11 +21,12 @@ impl Mover {
         if let Err(MoveError::Refused { problems, .. }) = situation.folder.metadata() {
             report.problems = problems;
         }
-        report.problems.extend(situation.taken_names());
+        report.problems.extend(written_late(situation));
         report.problems.extend(self.unreadable_topics(situation).await?);
         report.warnings.extend(self.other_bucket(situation.folder).await?);
         let belongings = self.belongings(situation, report).await?;
-        report.problems.extend(belongings.rules.problems);
+        let obstacles = self.obstacles(situation, &belongings, report).await?;
+        report.problems.extend(obstacles);
         Ok(())
     }
 
@@ -54,4 +56,12 @@ impl Mover {
             format!("the nodes' storage.url is {theirs}: a pass fails unless they also see {own}")
         }))
     }
+}
+
+/// Finds the topics that an earlier `--finish` has moved, and that have changed in Kafka since.
+fn written_late(situation: &Situation<'_>) -> Vec<String> {
+    let copies = situation.folder.topics.borrow();
+    let moved = situation.survey.topics.iter().filter(|(name, _)| situation.has_moved(name));
+    let changed = moved.filter(|(name, topic)| !copies[*name].is_complete(topic));
+    changed.map(|(name, _)| format!("{name} has changed since it moved. {WRITTEN_LATE}")).collect()
 }

@@ -30,9 +30,9 @@ const PASSING: [Kafka; 13] = [
 pub enum MoveError {
     #[error("--from takes addresses such as kafka-1:9092,kafka-2:9092")]
     InvalidAddress,
-    #[error("--topics is not a regular expression such as 'orders|billing-.*': {0}")]
-    InvalidPattern(#[from] regex::Error),
-    #[error("Kafka has no topic that matches --topics, or its user may describe none")]
+    #[error("{option} is not a regular expression such as 'orders|billing-.*': {cause}")]
+    InvalidPattern { option: &'static str, cause: regex::Error },
+    #[error("Kafka has no topic that matches --topics and is not excluded, or its user may describe none")]
     NoTopic,
     #[error(transparent)]
     Certificates(#[from] highwater_tls::CredentialsError),
@@ -46,14 +46,16 @@ pub enum MoveError {
     Login { reason: String },
     #[error("Kafka refuses to {what}: {}", explained(*.code))]
     Kafka { what: String, code: i16 },
-    #[error("{partition} has no leader in Kafka: start its broker, or leave the topic out with --topics")]
+    #[error(
+        "{partition} has no leader in Kafka: start its broker, or leave the topic out with --exclude-topics"
+    )]
     NoLeader { partition: String },
     #[error("{partition} has no leader in Kafka, so its groups would be missed: start its broker")]
     NoCoordinator { partition: String },
     #[error("Kafka has not answered for {what}")]
     NoAnswer { what: String },
     #[error(
-        "{partition}, offset {offset}: {reason}; {}, or leave the topic out with --topics", remedy(.reason)
+        "{partition}, offset {offset}: {reason}; {}, or leave the topic out with --exclude-topics", remedy(.reason)
     )]
     Record { partition: String, offset: Offset, reason: RecordsError },
     #[error(transparent)]
@@ -84,6 +86,10 @@ impl MoveError {
             Self::Target(error) => error.is_retriable() || error.is_outcome_unknown(),
             _ => false,
         }
+    }
+
+    pub(crate) fn is_out_of_range(&self) -> bool {
+        matches!(self, Self::Kafka { code, .. } if *code == Kafka::OffsetOutOfRange.code())
     }
 
     /// Fails if there are problems.

@@ -22,16 +22,13 @@ const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// Each poll makes a node read the point, so the interval grows. It adds at most a fifth to the wait.
 const WAIT_PER_POLL_INTERVAL: u32 = 5;
 const STILL_IN_USE: &str = "Kafka is still in use; stop its clients, and run --finish again";
-const WRITTEN_LATE: &str = "Kafka has got records that Highwater lacks; unless Highwater's clients have started, stop the \
-                            producer, delete the topic in Highwater, and run --finish again";
+pub(crate) const WRITTEN_LATE: &str = "Kafka has got records that Highwater lacks; unless Highwater's clients have started, stop the producer, delete the \
+     topic in Highwater, and run --finish again";
 
 impl Mover {
     pub(crate) async fn finish(&self, situation: &Situation<'_>, report: &mut Report) -> Result<(), MoveError> {
         let (mut belongings, admin) = (self.belongings(situation, report).await?, self.client.admin());
-        MoveError::refuse(
-            "nothing has moved",
-            [situation.taken_names(), belongings.rules.problems.clone()].concat(),
-        )?;
+        MoveError::refuse("nothing has moved", self.obstacles(situation, &belongings, report).await?)?;
         let open = situation.survey.partitions().filter(|partition| partition.stable_end < partition.end);
         let open = open.map(|it| {
             format!("{it} has an open transaction at offset {}: wait for its timeout", it.stable_end)
@@ -45,6 +42,7 @@ impl Mover {
         // A topic that was deleted in Highwater moves anew, also if this run dies after its restore.
         let (mut handover, archive) = (situation.handover.clone(), &situation.folder.archive);
         handover.topics.retain(|name| situation.has_moved(name));
+        handover.offsets.retain(|name, _| situation.has_moved(name));
         if handover != situation.handover {
             handover.save(archive).await?;
         }
@@ -58,7 +56,7 @@ impl Mover {
         names.try_for_each_concurrent(CONCURRENT_RESTORES, |name| self.restore(situation, name)).await?;
 
         self.activity.replace("committing the groups' offsets".to_owned());
-        let groups = Groups::read(&self.kafka, &situation.survey).await?;
+        let groups = Groups::read(&self.kafka, &situation.survey, &self.wanted).await?;
         MoveError::refuse(STILL_IN_USE, groups.activity().collect())?;
         stream::iter(&groups.all)
             .map(Ok)
@@ -67,6 +65,10 @@ impl Mover {
         self.require_same_ends(situation).await?;
 
         handover.topics.extend(situation.survey.topics.keys().cloned());
+        for topic in situation.survey.topics.keys() {
+            handover.offsets.entry(topic.clone()).or_default();
+        }
+        groups.all.iter().for_each(|group| group.note_in(&mut handover));
         handover.rules.extend(&belongings.rules.all);
         handover.quotas.extend(&belongings.quotas);
         handover.save(archive).await
@@ -74,13 +76,14 @@ impl Mover {
 
     /// Looks at Kafka once more (M1). A topic that has been restored is not copied again.
     async fn require_same_ends(&self, situation: &Situation<'_>) -> Result<(), MoveError> {
-        let (mut now, existing) = tokio::try_join!(Survey::take(&self.kafka, &self.wanted), self.existing())?;
+        let (mut now, existing) = tokio::try_join!(
+            Survey::take(&self.kafka, &self.wanted, &situation.own_defaults),
+            self.existing()
+        )?;
         now.ignore_late_markers(&self.kafka, situation.folder, &existing).await?;
         let (copies, mut changed, mut what) = (situation.folder.topics.borrow(), Vec::new(), STILL_IN_USE);
         for (name, topic) in &now.topics {
-            let copy = copies.get(name).filter(|copy| copy.may_be_of(topic.id));
-            let copied = copy.into_iter().flat_map(|copy| &copy.partitions).map(|partition| partition.next());
-            if !copied.eq(topic.partitions.iter().map(|partition| partition.end)) {
+            if !copies.get(name).is_some_and(|copy| copy.is_complete(topic)) {
                 changed.push(format!("{name} has changed since it was copied"));
                 what = if existing.contains(name) { WRITTEN_LATE } else { what };
             }

@@ -114,7 +114,7 @@ impl Folder {
             };
             problems.extend(state.apply(&create).result.err().map(|error| format!("{name}: {error}")));
         }
-        MoveError::refuse("Highwater cannot have these topics; leave them out with --topics", problems)
+        MoveError::refuse("Highwater cannot have these topics; leave them out with --exclude-topics", problems)
             .map(|()| state)
     }
 }

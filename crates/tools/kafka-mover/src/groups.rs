@@ -1,18 +1,21 @@
 //! Reads the offsets of Kafka's groups in the topics that move, and commits them in Highwater.
 
+use std::collections::{BTreeMap, HashMap};
+
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use highwater_client::{Admin, OffsetCommit, TopicPartition};
 use highwater_kafka_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use highwater_kafka_wire::messages::metadata::MetadataResponseTopic;
 use highwater_kafka_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
 use highwater_kafka_wire::{Api, ErrorCode};
+use highwater_types::limits::{GROUP_NAME_BYTES_MAX, OFFSET_METADATA_BYTES_MAX};
 use highwater_types::{Offset, PartitionIndex};
 
-use crate::MoveError;
 use crate::error::check;
 use crate::handover::Handover;
 use crate::kafka::Kafka;
 use crate::survey::Survey;
+use crate::{Choice, MoveError};
 
 /// Each needs a connection.
 pub(crate) const CONCURRENT_GROUPS: usize = 16;
@@ -44,7 +47,7 @@ pub(crate) struct Group {
 }
 
 impl Groups {
-    pub(crate) async fn read(kafka: &Kafka, survey: &Survey) -> Result<Self, MoveError> {
+    pub(crate) async fn read(kafka: &Kafka, survey: &Survey, wanted: &Choice) -> Result<Self, MoveError> {
         let (mut groups, mut listed) = (Self::default(), Vec::new());
         // A request by name would make an old Kafka create the topic.
         let topics = kafka.metadata().await?.topics;
@@ -54,7 +57,7 @@ impl Groups {
             let answer: ListGroupsResponse =
                 kafka.call(broker, Api::ListGroups, &ListGroupsRequest::default()).await?;
             check(answer.error_code, || "list the groups".to_owned())?;
-            for group in answer.groups {
+            for group in answer.groups.into_iter().filter(|group| wanted.has_group(&group.group_id)) {
                 match group.protocol_type.as_str() {
                     "share" => groups.warnings.push(format!(
                         "the share group {} cannot move, and starts at the first record: let it finish in Kafka, and set \
@@ -163,16 +166,60 @@ impl Group {
         if !offsets.is_empty() {
             let partitions: Vec<_> = offsets.iter().map(|commit| commit.partition.clone()).collect();
             let present = admin.fetch_offsets(&self.name, &partitions).await?.into_iter();
-            let present: std::collections::HashMap<_, _> =
-                present.filter_map(|it| Some((it.partition, it.offset?))).collect();
+            let present: HashMap<_, _> = present.filter_map(|it| Some((it.partition, it.offset?))).collect();
             offsets
                 .retain(|commit| present.get(&commit.partition).is_none_or(|offset| *offset < commit.offset));
         }
         Ok(offsets)
     }
 
+    /// Says why Highwater cannot have this group.
+    pub(crate) fn oddity(&self) -> Option<String> {
+        if !(1..=GROUP_NAME_BYTES_MAX).contains(&self.name.len()) {
+            return Some(format!("a name has 1 to {GROUP_NAME_BYTES_MAX} bytes"));
+        }
+        let is_too_long = self.offsets.iter().any(|commit| commit.metadata.len() > OFFSET_METADATA_BYTES_MAX);
+        is_too_long.then(|| format!("the metadata of an offset has at most {OFFSET_METADATA_BYTES_MAX} bytes"))
+    }
+
+    /// Returns the offsets that `--finish` commits: those of new topics, and those that have risen in Kafka since an earlier
+    /// `--finish`, because the clients have returned there (M8). `has_moved` says which topics Highwater still has.
+    pub(crate) async fn to_commit(
+        &self,
+        admin: &Admin,
+        handover: &Handover,
+        has_moved: impl Fn(&str) -> bool,
+    ) -> Result<Vec<OffsetCommit>, MoveError> {
+        let checksums = self.checksums();
+        let is_due = |topic: &str| {
+            let has_changed = |earlier: &BTreeMap<String, u32>| earlier.get(&self.name) != checksums.get(topic);
+            !(has_moved(topic) && handover.topics.contains(topic))
+                || handover.offsets.get(topic).is_some_and(has_changed)
+        };
+        let mut offsets = self.missing(admin, |topic| has_moved(topic) && is_due(topic)).await?;
+        offsets.extend(self.offsets.iter().filter(|commit| !has_moved(&commit.partition.topic)).cloned());
+        Ok(offsets)
+    }
+
+    pub(crate) fn note_in(&self, handover: &mut Handover) {
+        for (topic, checksum) in self.checksums() {
+            handover.offsets.entry(topic.to_owned()).or_default().insert(self.name.clone(), checksum);
+        }
+    }
+
+    /// Returns one for each topic. The order of the partitions does not count.
+    fn checksums(&self) -> BTreeMap<&str, u32> {
+        let mut checksums = BTreeMap::<&str, u32>::new();
+        for OffsetCommit { partition, offset, .. } in &self.offsets {
+            let sum = checksums.entry(&partition.topic).or_default();
+            *sum = sum.wrapping_add(crc32c::crc32c(format!("{} {offset}", partition.partition).as_bytes()));
+        }
+        checksums
+    }
+
+    /// All its topics must exist in Highwater.
     pub(crate) async fn commit(&self, admin: &Admin, handover: &Handover) -> Result<(), MoveError> {
-        let missing = self.missing(admin, |topic| !handover.topics.contains(topic)).await?;
+        let missing = self.to_commit(admin, handover, |_| true).await?;
         if !missing.is_empty() {
             admin.commit_offsets(&self.name, &missing).await?.into_iter().collect::<Result<(), _>>()?;
         }

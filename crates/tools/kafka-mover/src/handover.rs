@@ -1,7 +1,7 @@
 //! What earlier runs of `--finish` have handed over. Highwater's administrators own it now, so a later run leaves it alone,
 //! even if they have removed a rule or rewound a group (M8).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -18,6 +18,9 @@ pub(crate) struct Handover {
     pub(crate) topics: BTreeSet<String>,
     pub(crate) rules: Encoded,
     pub(crate) quotas: Encoded,
+    /// For each of these topics, a checksum of the offsets that each group had in Kafka. Version 0.5.0 has stored none.
+    #[serde(default)]
+    pub(crate) offsets: BTreeMap<String, BTreeMap<String, u32>>,
 }
 
 /// A set of protobuf messages, each in base64.

@@ -12,6 +12,7 @@
 
 mod access_rules;
 mod batches;
+mod choice;
 mod connection;
 mod copied_topic;
 mod dry_run;
@@ -24,15 +25,16 @@ mod handover;
 mod kafka;
 mod late_markers;
 mod mover;
+mod obstacles;
 mod pass;
 mod quotas;
 mod settings;
 mod source;
 mod survey;
-mod topic_choice;
 mod verify;
 
 pub use batches::converts;
+pub use choice::Choice;
 pub use error::MoveError;
 pub use mover::{Mover, Report, Step, TopicReport};
 pub use source::{Login, Source, TlsOptions};

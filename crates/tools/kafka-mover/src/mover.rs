@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use highwater_archive::Bucket;
 use highwater_client::{Client, v1};
+use highwater_types::ConfigOverrides;
+use highwater_types::topic_config::Setting;
 use highwater_types::topic_name::collision_key;
 use highwater_types::wording::{bytes, counted, name_list};
 use serde::Serialize;
@@ -19,14 +21,14 @@ use crate::handover::Handover;
 use crate::kafka::Kafka;
 use crate::pass::Pass;
 use crate::survey::{Partition, Survey};
-use crate::topic_choice::TopicChoice;
-use crate::{MoveError, Source, quotas};
+use crate::verify::Compared;
+use crate::{Choice, MoveError, Source, quotas};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Outlasts the restart of a broker. The time begins anew whenever an attempt has copied something.
+/// Outlasts the restart of a broker. The time begins anew whenever an attempt has copied or compared something.
 const RETRY_FOR: Duration = Duration::from_secs(120);
 /// A warning names this many topics, and counts the rest.
-const NAMED_MAX: usize = 5;
+pub(crate) const NAMED_MAX: usize = 5;
 
 /// What one run does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,14 +47,15 @@ pub enum Step {
 pub struct Mover {
     pub(crate) kafka: Kafka,
     pub(crate) client: Client,
-    pub(crate) wanted: TopicChoice,
+    pub(crate) wanted: Choice,
     bucket: Arc<dyn Bucket>,
-    skips_rules: bool,
     /// Outlives an attempt, so that the next one goes on even if the bucket has failed.
     folder: OnceCell<Folder>,
     copied_bytes: Cell<u64>,
     /// The offsets that the present pass has to reach, added up.
     goal: RefCell<BTreeMap<String, u64>>,
+    /// Outlives an attempt, so that a comparison goes on after a change of leader.
+    pub(crate) compared: Compared,
     pub(crate) activity: RefCell<String>,
 }
 
@@ -98,6 +101,8 @@ pub(crate) struct Situation<'a> {
     pub(crate) folder: &'a Folder,
     /// Highwater's topics.
     existing: BTreeSet<String>,
+    /// The defaults for topics that were changed in Highwater.
+    pub(crate) own_defaults: ConfigOverrides,
     pub(crate) handover: Handover,
 }
 
@@ -109,30 +114,20 @@ pub(crate) struct Belongings {
 }
 
 impl Mover {
-    /// Sends no request. `topics` must match the whole name of each topic to move.
-    ///
-    /// # Errors
-    /// Returns an error if that is no regular expression.
-    pub fn new(
-        source: Source,
-        bucket: Arc<dyn Bucket>,
-        client: Client,
-        topics: &str,
-        skips_rules: bool,
-    ) -> Result<Self, MoveError> {
-        let wanted = TopicChoice::parse(topics)?;
-        let (folder, copied_bytes, goal, activity) = Default::default();
-        Ok(Self {
+    /// Sends no request.
+    pub fn new(source: Source, bucket: Arc<dyn Bucket>, client: Client, wanted: Choice) -> Self {
+        let (folder, copied_bytes, goal, compared, activity) = Default::default();
+        Self {
             kafka: Kafka::new(source),
             client,
             wanted,
             bucket,
-            skips_rules,
             folder,
             copied_bytes,
             goal,
+            compared,
             activity,
-        })
+        }
     }
 
     /// The future may be dropped at any time.
@@ -142,12 +137,13 @@ impl Mover {
     pub async fn run(&self, step: Step) -> Result<Report, MoveError> {
         let mut failing_since = None;
         loop {
-            let copied_before = self.copied_bytes.get();
+            let done = || (self.copied_bytes.get(), self.compared.partitions());
+            let done_before = done();
             let error = match self.attempt(step).await {
                 Err(error) if error.is_passing() && self.has_started(&error) => error,
                 ended => return ended,
             };
-            failing_since.take_if(|_| self.copied_bytes.get() > copied_before);
+            failing_since.take_if(|_| done() != done_before);
             if failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_FOR {
                 return Err(error);
             }
@@ -185,9 +181,7 @@ impl Mover {
         self.activity.replace("reading Kafka's topics".to_owned());
         let situation = self.situation().await?;
         let mut report = Report { warnings: situation.warnings(), ..Report::default() };
-        report.warnings.extend(self.wanted.unmatched(&situation.survey.all_names).map(|choice| {
-            format!("Kafka has no topic that matches '{choice}' of --topics, or its user may not describe it")
-        }));
+        report.warnings.extend(self.wanted.unmatched(&situation.survey.all_names));
         match step {
             Step::DryRun => self.dry_run(&situation, &mut report).await?,
             Step::Pass => {
@@ -203,7 +197,9 @@ impl Mover {
     }
 
     async fn situation(&self) -> Result<Situation<'_>, MoveError> {
-        let (mut survey, existing) = (Survey::take(&self.kafka, &self.wanted).await?, self.existing().await?);
+        let own_defaults = self.own_defaults().await?;
+        let (mut survey, existing) =
+            (Survey::take(&self.kafka, &self.wanted, &own_defaults).await?, self.existing().await?);
         let folder = match self.folder.get() {
             Some(folder) => folder,
             None => {
@@ -213,7 +209,21 @@ impl Mover {
             }
         };
         survey.ignore_late_markers(&self.kafka, folder, &existing).await?;
-        Ok(Situation { survey, folder, existing, handover: Handover::load(&folder.archive).await? })
+        Ok(Situation {
+            survey,
+            folder,
+            existing,
+            own_defaults,
+            handover: Handover::load(&folder.archive).await?,
+        })
+    }
+
+    /// Returns the defaults for topics that were changed in Highwater.
+    async fn own_defaults(&self) -> Result<ConfigOverrides, MoveError> {
+        let settings = self.client.admin().cluster_settings().await?.into_iter();
+        let changed =
+            settings.filter(|it| Setting::named(&it.name).is_some_and(|setting| setting.default != it.value));
+        Ok(changed.map(|it| (it.name, it.value)).collect())
     }
 
     /// Returns the names of Highwater's topics.
@@ -272,12 +282,13 @@ impl Mover {
     ) -> Result<Belongings, MoveError> {
         self.activity.replace("reading Kafka's groups, rules and quotas".to_owned());
         let (kafka, admin) = (&self.kafka, self.client.admin());
-        let mut groups = Groups::read(kafka, &situation.survey).await?;
+        let mut groups = Groups::read(kafka, &situation.survey, &self.wanted).await?;
         let foreign: Vec<_> =
             situation.existing.iter().filter(|name| !situation.survey.all_names.contains(*name)).collect();
         let mut rules = AccessRules::default();
-        if !self.skips_rules {
+        if !self.wanted.skips_rules {
             rules = AccessRules::read(kafka, &admin, &foreign).await?;
+            rules.warn_of_open_topics(kafka, &admin, &situation.unmoved()).await?;
             rules.find_revoked(&admin, &situation.handover, &situation.unmoved()).await?;
         }
         if !rules.problems.is_empty() {
@@ -306,7 +317,9 @@ impl Situation<'_> {
         let existing: BTreeMap<_, _> = self.existing.iter().map(|name| (collision_key(name), name)).collect();
         let problem = |name: &String| {
             let taken = existing.get(&collision_key(name))?;
-            Some(format!("Highwater already has a topic {taken}: delete it, or leave {name} out with --topics"))
+            Some(format!(
+                "Highwater already has a topic {taken}: delete it, or leave {name} out with --exclude-topics"
+            ))
         };
         self.unmoved().into_iter().filter_map(problem).collect()
     }
@@ -326,7 +339,17 @@ impl Situation<'_> {
                 name_list(&names, names.len(), NAMED_MAX)
             )
         });
-        self.survey.warnings.iter().cloned().chain(warnings).collect()
+        let unmoved = self.unmoved();
+        let inherited = self.own_defaults.iter().filter_map(|(setting, value)| {
+            let names: Vec<_> = unmoved
+                .iter()
+                .filter(|name| self.survey.topics[**name].settings.inherits(setting))
+                .map(|name| (*name).clone())
+                .collect();
+            let list = name_list(&names, names.len(), NAMED_MAX);
+            (!names.is_empty()).then(|| format!("Highwater's default {setting}={value} will apply to {list}"))
+        });
+        self.survey.warnings.iter().cloned().chain(warnings).chain(inherited).collect()
     }
 
     fn topics(&self) -> Vec<TopicReport> {

@@ -1,6 +1,6 @@
 //! Reads the settings that are in effect in Kafka, also those that a topic inherits from its brokers (M2).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::describe_configs::{
@@ -38,14 +38,16 @@ const OLD_FORMATS: [&str; 3] = ["0.8", "0.9", "0.10"];
 
 #[derive(Default)]
 pub(crate) struct TopicSettings {
-    /// Those that the topic sets, or that differ from Highwater's defaults.
+    /// Those that the topic sets, or that differ from the built-in default or from that of Highwater's cluster.
     pub(crate) overrides: ConfigOverrides,
+    /// The names of the other settings that both sides have.
+    equal_to_defaults: BTreeSet<String>,
     /// Each is `name=value`.
     pub(crate) unsupported: Vec<String>,
 }
 
 impl TopicSettings {
-    fn of(entries: Vec<DescribeConfigsResourceResult>) -> Self {
+    fn of(entries: Vec<DescribeConfigsResourceResult>, own_defaults: &ConfigOverrides) -> Self {
         let mut settings = Self::default();
         for DescribeConfigsResourceResult { name, value, config_source, .. } in modernized(entries) {
             let Some(value) = value.filter(|_| !OF_THE_CLUSTER.iter().any(|start| name.starts_with(start)))
@@ -53,14 +55,24 @@ impl TopicSettings {
                 continue;
             };
             match Setting::named(&name).and_then(|setting| Some((setting, setting.canonical(&value).ok()?))) {
-                Some((setting, value)) if config_source == SET_FOR_TOPIC || value != setting.default => {
+                Some((setting, value))
+                    if config_source == SET_FOR_TOPIC
+                        || value != setting.default
+                        || own_defaults.get(&name).is_some_and(|own| *own != value) =>
+                {
                     settings.overrides.insert(name, value);
                 }
+                Some(_) => _ = settings.equal_to_defaults.insert(name),
                 None if config_source != DEFAULT => settings.unsupported.push(format!("{name}={value}")),
                 _ => {}
             }
         }
         settings
+    }
+
+    /// Returns whether the topic takes Highwater's default for a setting, whatever Kafka has done.
+    pub(crate) fn inherits(&self, name: &str) -> bool {
+        !self.overrides.contains_key(name) && !self.equal_to_defaults.contains(name)
     }
 }
 
@@ -91,14 +103,18 @@ pub(crate) fn tombstone_lifetime_ms(overrides: &ConfigOverrides) -> Option<i64> 
 }
 
 /// Returns them in the order of the names.
-pub(crate) async fn of_topics(kafka: &Kafka, names: &[String]) -> Result<Vec<TopicSettings>, MoveError> {
+pub(crate) async fn of_topics(
+    kafka: &Kafka,
+    names: &[String],
+    own_defaults: &ConfigOverrides,
+) -> Result<Vec<TopicSettings>, MoveError> {
     let mut described = BTreeMap::new();
     for names in names.chunks(TOPICS_PER_REQUEST) {
         let answer: DescribeConfigsResponse =
             kafka.call_any(Api::DescribeConfigs, &request(TOPIC, names)).await?;
         for result in answer.results {
             check(result.error_code, || format!("describe the settings of {}", result.resource_name))?;
-            described.insert(result.resource_name, TopicSettings::of(result.configs));
+            described.insert(result.resource_name, TopicSettings::of(result.configs, own_defaults));
         }
     }
     let missing = |name| MoveError::NoAnswer { what: format!("the settings of {name}") };
@@ -141,7 +157,7 @@ mod tests {
             config_source: STATIC_OF_BROKER,
             ..Default::default()
         };
-        TopicSettings::of(entries.iter().map(entry).collect())
+        TopicSettings::of(entries.iter().map(entry).collect(), &ConfigOverrides::new())
     }
 
     #[test]
@@ -154,7 +170,7 @@ mod tests {
             (&[(before, UNLIMITED), (after, "3600000")], [None, None]),
         ];
         for (entries, expected) in cases {
-            let TopicSettings { overrides, unsupported } = of(entries);
+            let TopicSettings { overrides, unsupported, .. } = of(entries);
             assert_eq!(
                 TIME_LIMITS.map(|name| overrides.get(name).map(String::as_str)),
                 expected,

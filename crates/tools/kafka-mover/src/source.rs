@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use highwater_access::Mechanism;
-use highwater_tls::{ClientTls, PemSource, WebTrust};
+use highwater_tls::{ClientTls, CredentialsError, PemSource, WebTrust};
 
 use crate::MoveError;
 
@@ -11,6 +11,7 @@ use crate::MoveError;
 pub struct Source {
     pub(crate) addresses: Vec<String>,
     pub(crate) tls: Option<ClientTls>,
+    pub(crate) accepts_legacy_certificates: bool,
     pub(crate) login: Option<Login>,
 }
 
@@ -20,6 +21,8 @@ pub struct TlsOptions {
     pub ca: Option<PathBuf>,
     /// The client's certificate and its key. Needs `ca`.
     pub identity: Option<(PathBuf, PathBuf)>,
+    /// See [`ClientTls::for_legacy_certificates`].
+    pub accepts_legacy_certificates: bool,
 }
 
 /// A login with SASL.
@@ -46,13 +49,22 @@ impl Source {
         if addresses.is_empty() || addresses.iter().any(|address| !has_port(address) || address.contains('@')) {
             return Err(MoveError::InvalidAddress);
         }
-        let tls = match tls.map(|files| (files.ca.map(PemSource::File), files.identity)) {
-            None => None,
-            Some((Some(ca), Some((certificate, key)))) => {
-                Some(ClientTls::new(&ca, Some((&PemSource::File(certificate), &PemSource::File(key))), b"")?)
+        let accepts_legacy_certificates = tls.as_ref().is_some_and(|tls| tls.accepts_legacy_certificates);
+        let tls = tls.map(TlsOptions::load).transpose()?;
+        Ok(Self { addresses, tls, accepts_legacy_certificates, login })
+    }
+}
+
+impl TlsOptions {
+    fn load(self) -> Result<ClientTls, CredentialsError> {
+        let (ca, identity) =
+            (self.ca.map(PemSource::File), self.identity.map(|(own, key)| [own, key].map(PemSource::File)));
+        match (&ca, identity.as_ref().map(|[certificate, key]| (certificate, key))) {
+            (_, identity) if self.accepts_legacy_certificates => {
+                ClientTls::for_legacy_certificates(WebTrust::load(ca.as_ref())?, identity)
             }
-            Some((ca, _)) => Some(ClientTls::trusting(WebTrust::load(ca.as_ref())?)),
-        };
-        Ok(Self { addresses, tls, login })
+            (Some(ca), Some(identity)) => ClientTls::new(ca, Some(identity), b""),
+            _ => Ok(ClientTls::trusting(WebTrust::load(ca.as_ref())?)),
+        }
     }
 }

@@ -1,21 +1,18 @@
-//! Compares Kafka's decoded records with those of the copy: in the bucket, or in Highwater once a topic has moved.
-//!
-//! Both sides compact at their own pace, so of a compacted topic only the last record of each key counts.
+//! Compares Kafka with the copy: in the bucket, or in Highwater once a topic has moved.
 
-use std::cell::Cell;
-use std::collections::{HashMap, HashSet, VecDeque};
-use std::hash::{BuildHasher as _, RandomState};
-use std::ops::Range;
+mod comparison;
+mod reader;
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, HashSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use highwater_archive::{Archive, ObjectRecord};
-use highwater_client::{Consumer, ConsumerConfig, StartPosition};
-use highwater_records::{Batch, Record};
+use highwater_client::{ConsumerConfig, OutOfRange, StartPosition};
 use highwater_types::wording::counted;
-use highwater_types::{Offset, PartitionIndex};
+use highwater_types::{Clock as _, PartitionIndex, SystemClock};
 
-use crate::fetch::LARGE_FETCH_BYTES;
-use crate::kafka::Kafka;
+use self::comparison::Comparison;
+use self::reader::{CopyReader, KafkaReader};
 use crate::mover::Situation;
 use crate::settings::tombstone_lifetime_ms;
 use crate::survey::Partition;
@@ -24,33 +21,41 @@ use crate::{MoveError, Mover, Report};
 /// Each has one object in memory, and the keys of a compacted partition.
 const CONCURRENT_PARTITIONS: usize = 4;
 
-/// The records of one side, from Kafka's log start on.
-struct Reader<'a> {
-    partition: &'a Partition,
-    side: Side<'a>,
-    batches: VecDeque<Batch>,
-    records: VecDeque<Record>,
+/// What has been compared so far.
+#[derive(Default)]
+pub(crate) struct Compared {
+    /// Those of each finished partition, by its topic and its index.
+    differences: RefCell<BTreeMap<(String, i32), Vec<String>>>,
+    records: Cell<u64>,
 }
 
-enum Side<'a> {
-    /// With the next offset.
-    Kafka(&'a Kafka, Offset, &'a Cell<u64>),
-    Bucket(&'a Archive, VecDeque<ObjectRecord>),
-    /// `None` at the end.
-    Highwater(Option<Box<Consumer>>),
+impl Compared {
+    pub(crate) fn partitions(&self) -> usize {
+        self.differences.borrow().len()
+    }
 }
 
 impl Mover {
     pub(crate) async fn verify(&self, situation: &Situation<'_>, report: &mut Report) -> Result<(), MoveError> {
-        let (belongings, compared) = (self.belongings(situation, report).await?, Cell::new(0));
-        let comparisons = stream::iter(situation.survey.partitions()).map(async |partition| {
-            self.activity.replace(format!("compared {}", counted(compared.get(), "record")));
-            let difference = self.compare(situation, partition, &compared).await?;
-            Ok::<_, MoveError>(difference.map(|difference| format!("{partition}: {difference}")))
-        });
-        let differences: Vec<_> = comparisons.buffered(CONCURRENT_PARTITIONS).try_collect().await?;
-        report.problems.extend(differences.into_iter().flatten());
-        report.compared_records = compared.get();
+        let (belongings, Compared { differences, records }) =
+            (self.belongings(situation, report).await?, &self.compared);
+        let compare = async |partition: &Partition| {
+            let key = (partition.topic.clone(), partition.index);
+            if !differences.borrow().contains_key(&key) {
+                self.activity.replace(format!("compared {}", counted(records.get(), "record")));
+                let found = self.compare(situation, partition).await?;
+                differences
+                    .borrow_mut()
+                    .insert(key, found.iter().map(|it| format!("{partition}: {it}")).collect());
+            }
+            Ok::<_, MoveError>(())
+        };
+        stream::iter(situation.survey.partitions())
+            .map(Ok)
+            .try_for_each_concurrent(CONCURRENT_PARTITIONS, compare)
+            .await?;
+        report.problems.extend(differences.borrow().values().flatten().cloned());
+        report.compared_records = records.get();
         if !situation.survey.topics.keys().any(|name| situation.has_moved(name)) {
             if !report.problems.is_empty() {
                 report.problems.push(remedy(situation));
@@ -58,7 +63,7 @@ impl Mover {
             return Ok(());
         }
         let admin = self.client.admin();
-        for group in &belongings.groups.all {
+        for group in belongings.groups.all.iter().filter(|group| group.oddity().is_none()) {
             if !group.missing(&admin, |topic| situation.has_moved(topic)).await?.is_empty() {
                 report.problems.push(format!(
                     "Highwater has lower offsets of the group {} than Kafka, or none: set them with `highwater group reset`",
@@ -74,42 +79,48 @@ impl Mover {
         Ok(())
     }
 
-    /// Returns the first difference.
     async fn compare(
         &self,
         situation: &Situation<'_>,
         partition: &Partition,
-        compared: &Cell<u64>,
-    ) -> Result<Option<String>, MoveError> {
+    ) -> Result<Vec<String>, MoveError> {
         let (Partition { topic, index, .. }, folder) = (partition, situation.folder);
         let copy = folder.topics.borrow().get(topic).and_then(|copy| {
-            copy.partitions.get(*index as usize).map(|copy| (copy.next(), copy.objects.clone()))
+            copy.partitions
+                .get(*index as usize)
+                .map(|copy| (copy.next(), copy.objects.clone(), copy.complete_at_ms))
         });
-        let Some((end, objects)) = copy else { return Ok(Some("no pass has copied it".to_owned())) };
-        let side = if situation.has_moved(topic) {
+        let Some((end, objects, complete_at_ms)) = copy else {
+            return Ok(vec!["no pass has copied it".to_owned()]);
+        };
+        let copy = if situation.has_moved(topic) {
             if end != partition.end {
-                return Ok(Some(format!(
+                return Ok(vec![format!(
                     "it has moved up to offset {end}, but Kafka now ends at {}",
                     partition.end
-                )));
+                )]);
             }
-            let (indexes, config) =
-                ([PartitionIndex(index.cast_unsigned())], ConsumerConfig::starting_at(StartPosition::Earliest));
-            Side::Highwater(Some(Box::new(self.client.consumer(topic, &indexes, config).await?)))
+            let config = ConsumerConfig {
+                out_of_range: OutOfRange::Earliest,
+                ..ConsumerConfig::starting_at(StartPosition::Earliest)
+            };
+            let consumer =
+                self.client.consumer(topic, &[PartitionIndex(index.cast_unsigned())], config).await?;
+            CopyReader::of_topic(partition, consumer, self.client.admin())
         } else {
-            Side::Bucket(&folder.archive, objects.into())
+            CopyReader::of_objects(partition, &folder.archive, objects)
         };
-        let sides = [Side::Kafka(&self.kafka, partition.start, compared), side];
-        let readers =
-            sides.map(|side| Reader { partition, side, batches: VecDeque::new(), records: VecDeque::new() });
+        // The survey may be hours old.
+        let kafka = KafkaReader::open(&self.kafka, partition.clone(), &self.compared.records).await?;
+        let comparison = Comparison { kafka, copy, end };
         match tombstone_lifetime_ms(&situation.survey.topics[topic].settings.overrides) {
-            Some(_) => compare_keys(readers, end).await,
-            None => compare_records(readers, partition.start..end).await,
+            Some(lifetime_ms) => comparison.of_keys(SystemClock.now().0 - complete_at_ms > lifetime_ms).await,
+            None => comparison.of_records().await,
         }
     }
 }
 
-/// Says how to mend a copy that differs. A moved topic may still read from the folder, also if `--topics` leaves it out.
+/// Says how to mend a copy that differs. A moved topic may still read from the folder, also if the options leave it out.
 fn remedy(situation: &Situation<'_>) -> String {
     let folder = situation.folder;
     if folder.topics.borrow().keys().any(|name| situation.has_moved(name)) {
@@ -120,93 +131,4 @@ fn remedy(situation: &Situation<'_>) -> String {
         "run another pass; if a difference stays, delete the folder {} in the bucket, and copy again",
         folder.archive.cluster()
     )
-}
-
-async fn compare_records(
-    [mut kafka, mut copy]: [Reader<'_>; 2],
-    offsets: Range<Offset>,
-) -> Result<Option<String>, MoveError> {
-    let is_copied = |record: &Record| offsets.contains(&record.offset);
-    loop {
-        let difference = match (kafka.next().await?.filter(is_copied), copy.next().await?.filter(is_copied)) {
-            (None, None) => return Ok(None),
-            (theirs, own) if theirs == own => continue,
-            (Some(theirs), Some(own)) if theirs.offset == own.offset => {
-                format!("offset {} differs", own.offset)
-            }
-            (Some(theirs), Some(own)) if own.offset < theirs.offset => {
-                format!("only the copy has offset {}", own.offset)
-            }
-            (None, Some(own)) => format!("only the copy has offset {}", own.offset),
-            (Some(theirs), _) => format!("the copy lacks offset {}", theirs.offset),
-        };
-        return Ok(Some(difference));
-    }
-}
-
-/// Leaves out the keys that either side has got again from `end` on.
-async fn compare_keys(readers: [Reader<'_>; 2], end: Offset) -> Result<Option<String>, MoveError> {
-    let (hasher, mut last) = (RandomState::new(), HashMap::<u64, [Option<(Offset, u64)>; 2]>::new());
-    for (side, mut reader) in readers.into_iter().enumerate() {
-        while let Some(Record { offset, timestamp, key, value, headers }) = reader.next().await? {
-            let headers: Vec<_> = headers.iter().map(|header| (&header.key, &header.value)).collect();
-            let contents = (value.is_some() || offset >= end)
-                .then(|| (offset, hasher.hash_one((timestamp.0, &value, headers))));
-            last.entry(hasher.hash_one(key)).or_default()[side] = contents;
-        }
-    }
-    let differing = last.into_values().filter(|[theirs, own]| theirs != own).filter_map(|both| {
-        both.into_iter().flatten().map(|(offset, _)| offset).max().filter(|offset| *offset < end)
-    });
-    Ok(differing.min().map(|offset| format!("the key of offset {offset} has another last value")))
-}
-
-impl Reader<'_> {
-    async fn next(&mut self) -> Result<Option<Record>, MoveError> {
-        loop {
-            if let Some(record) = self.records.pop_front() {
-                if record.offset < self.partition.start {
-                    continue;
-                }
-                if let Side::Kafka(.., compared) = self.side {
-                    compared.set(compared.get() + 1);
-                }
-                return Ok(Some(record));
-            }
-            if let Some(batch) = self.batches.pop_front() {
-                let failed = |reason| MoveError::Record {
-                    partition: self.partition.to_string(),
-                    offset: batch.base_offset(),
-                    reason,
-                };
-                self.records = batch.records().collect::<Result<_, _>>().map_err(failed)?;
-            } else if !self.read().await? {
-                return Ok(None);
-            }
-        }
-    }
-
-    /// Returns false at the end.
-    async fn read(&mut self) -> Result<bool, MoveError> {
-        match &mut self.side {
-            Side::Kafka(kafka, next, _) if *next < self.partition.stable_end => {
-                let committed = self.partition.fetch(kafka, *next, LARGE_FETCH_BYTES).await?;
-                (*next, self.batches) = (committed.next, committed.batches.into());
-            }
-            Side::Bucket(archive, objects) => {
-                let Some(object) = objects.pop_front() else { return Ok(false) };
-                self.batches =
-                    archive.examine(&object).await?.batches.into_iter().filter(|it| !it.is_control()).collect();
-            }
-            Side::Highwater(Some(consumer)) => {
-                let batch = consumer.next_batch().await?;
-                if batch.as_ref().is_none_or(|batch| batch.next_offset >= batch.high_watermark) {
-                    self.side = Side::Highwater(None);
-                }
-                self.records = batch.map(|batch| batch.records.into()).unwrap_or_default();
-            }
-            Side::Kafka(..) | Side::Highwater(None) => return Ok(false),
-        }
-        Ok(true)
-    }
 }

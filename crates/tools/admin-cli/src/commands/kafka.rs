@@ -11,7 +11,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{StatusLine, Table, bytes, counted, escaped, print_json, print_text, say};
 use highwater_client::Client;
-use highwater_kafka_mover::{Login, MoveError, Mover, Report, Source, Step, TlsOptions};
+use highwater_kafka_mover::{Choice, Login, MoveError, Mover, Report, Source, Step, TlsOptions};
 
 use super::backup::copy::open_bucket;
 use crate::secret_option::read_secret;
@@ -40,6 +40,12 @@ pub struct MoveArgs {
     /// Move only the topics whose whole name matches this regular expression, such as 'orders|billing-.*'
     #[arg(long, value_name = "PATTERN", default_value = ".*")]
     topics: String,
+    /// Leave out the topics whose whole name matches this regular expression, such as 'strimzi.*'
+    #[arg(long, value_name = "PATTERN")]
+    exclude_topics: Option<String>,
+    /// Leave out the groups whose whole name matches this regular expression. They may stay running in Kafka
+    #[arg(long, value_name = "PATTERN")]
+    exclude_groups: Option<String>,
     /// List what would move and what cannot, and change nothing
     #[arg(long, group = "step")]
     dry_run: bool,
@@ -58,6 +64,10 @@ pub struct MoveArgs {
     /// The PEM file of the authority that has signed Kafka's certificates. Implies --tls [default: the system's]
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
+    /// As Java's clients do, accept certificates of version 1, and those with the host only in the common name. The
+    /// authority and the host are still checked. Implies --tls
+    #[arg(long)]
+    legacy_certificates: bool,
     /// Log in to Kafka with the certificate in this PEM file
     #[arg(long, value_name = "FILE", requires_all = ["key", "ca"])]
     certificate: Option<PathBuf>,
@@ -93,8 +103,13 @@ pub async fn run(command: KafkaCommand, client: &Client, format: OutputFormat) -
         _ => Step::Pass,
     };
     let bucket = open_bucket("--bucket", &args.bucket, "")?;
-    let mover =
-        Mover::new(args.source()?, bucket, client.clone(), &args.topics, args.skip_rules).map_err(failed)?;
+    let choice = Choice::new(
+        &args.topics,
+        args.exclude_topics.as_deref(),
+        args.exclude_groups.as_deref(),
+        args.skip_rules,
+    );
+    let mover = Mover::new(args.source()?, bucket, client.clone(), choice.map_err(failed)?);
     let (mut running, mut line) = (pin!(mover.run(step)), StatusLine::start());
     let report = loop {
         match tokio::time::timeout(REDRAW_INTERVAL, &mut running).await {
@@ -115,7 +130,11 @@ pub async fn run(command: KafkaCommand, client: &Client, format: OutputFormat) -
 impl MoveArgs {
     fn source(&self) -> Result<Source, CliError> {
         let identity = self.certificate.clone().zip(self.key.clone());
-        let tls = (self.tls || self.ca.is_some()).then(|| TlsOptions { ca: self.ca.clone(), identity });
+        let tls = (self.tls || self.ca.is_some() || self.legacy_certificates).then(|| TlsOptions {
+            ca: self.ca.clone(),
+            identity,
+            accepts_legacy_certificates: self.legacy_certificates,
+        });
         let login = match (self.sasl, &self.user, &self.password_file) {
             (Some(sasl), Some(user), Some(file)) => Some(Login {
                 scram: match sasl {
