@@ -17,7 +17,7 @@ def record(version: int, writer: str) -> dict[str, object]:
 def schema(format: str, version: int) -> dict[str, object]:
     """Protobuf's serializers register imports themselves. The others need the subject customer-FORMAT."""
     if format == "PROTOBUF":
-        return {"format": format, "files": descriptors(version)}
+        return {"format": format, "files": descriptors(version), "message": "shop.Order", "mode": "register"}
     name, order = ("shop.Customer", avro(version)) if format == "AVRO" else ("customer.json", json_schema(version))
     return {"format": format, "schema": order, "references": [{"name": name, "subject": f"customer-{format}", "version": 1}]}
 

@@ -3,6 +3,8 @@
 A request has the registry's `urls`, a `topic`, and what `orders.schema` returns. To write, it adds a `record` and the `place`
 of the id, and gets a `value` and `headers` in base64. To read, it adds those two, and gets the record. Each request uses a new
 client of the registry, so that no cache answers in place of a node.
+
+For Protobuf, `message` is the record's type, and `mode` says how a writer gets its id: "register", "look_up" or "latest".
 """
 
 import json
@@ -39,14 +41,18 @@ class Serializers:
     def ask(self, request: Mapping[str, object]) -> Any:
         return wait_for(f"the registry serves {self.language}", lambda: self._attempt(request))["result"]
 
-    def _attempt(self, request: Mapping[str, object]) -> Any:
+    def answer(self, request: Mapping[str, object]) -> Any:
+        """Asks once. The answer has a `result` or an `error`."""
         answered = self._program.printed().count("\n")
         self._program.write_line(json.dumps(request))
         [line] = wait_for(
             f"{self.language} answers", lambda: self._program.printed().split("\n")[answered:-1],
             watching=self._program, poll_seconds=0.01,
         )
-        answer = json.loads(line)
+        return json.loads(line)
+
+    def _attempt(self, request: Mapping[str, object]) -> Any:
+        answer = self.answer(request)
         if "error" not in answer:
             return answer
         if not UNAVAILABLE.search(answer["error"]):

@@ -27,6 +27,7 @@ import (
 type request struct {
 	URLs                 []string
 	Format, Topic, Place string
+	Message, Mode        string
 	Files, References    []json.RawMessage
 	Record               json.RawMessage
 	written
@@ -47,16 +48,25 @@ func main() {
 		var asked request
 		check(input.Decode(&asked))
 		registry := must(schemaregistry.NewClient(schemaregistry.NewConfig(strings.Join(asked.URLs, ","))))
-		handle := read
-		if asked.Record != nil {
-			handle = write
-		}
 		if result, err := handle(registry, asked); err != nil {
 			check(output.Encode(map[string]any{"error": fmt.Sprint(err)}))
 		} else {
 			check(output.Encode(map[string]any{"result": result}))
 		}
 	}
+}
+
+func handle(registry schemaregistry.Client, asked request) (result any, err error) {
+	// The deserializer panics if a record names a message that its schema lacks.
+	defer func() {
+		if problem := recover(); problem != nil {
+			err = fmt.Errorf("panic: %v", problem)
+		}
+	}()
+	if asked.Record != nil {
+		return write(registry, asked)
+	}
+	return read(registry, asked)
 }
 
 func write(registry schemaregistry.Client, asked request) (any, error) {
@@ -77,10 +87,12 @@ func write(registry schemaregistry.Client, asked request) (any, error) {
 		text := must(jsonschema.NewSerializer(registry, serde.ValueSerde, &jsonschema.SerializerConfig{SerializerConfig: settings}))
 		serializer, base = text, &text.BaseSerializer
 	default:
-		binary := must(protobuf.NewSerializer(registry, serde.ValueSerde, protobuf.NewSerializerConfig()))
-		order := orderType(asked.Files).New().Interface()
-		check(protojson.Unmarshal(asked.Record, order))
-		serializer, base, record = binary, &binary.BaseSerializer, order
+		config := protobuf.NewSerializerConfig()
+		config.AutoRegisterSchemas, config.UseLatestVersion = asked.Mode == "register", asked.Mode == "latest"
+		binary := must(protobuf.NewSerializer(registry, serde.ValueSerde, config))
+		message := messageType(asked).New().Interface()
+		check(protojson.Unmarshal(asked.Record, message))
+		serializer, base, record = binary, &binary.BaseSerializer, message
 	}
 	if asked.Place == "header" {
 		base.SchemaIDSerializer = serde.HeaderSchemaIDSerializer
@@ -106,26 +118,26 @@ func read(registry schemaregistry.Client, asked request) (any, error) {
 		deserializer = must(jsonschema.NewDeserializer(registry, serde.ValueSerde, jsonschema.NewDeserializerConfig()))
 	default:
 		binary := must(protobuf.NewDeserializer(registry, serde.ValueSerde, protobuf.NewDeserializerConfig()))
-		check(binary.ProtoRegistry.RegisterMessage(orderType(asked.Files)))
-		order, err := binary.DeserializeWithHeaders(asked.Topic, headers, asked.Value)
+		check(binary.ProtoRegistry.RegisterMessage(messageType(asked)))
+		message, err := binary.DeserializeWithHeaders(asked.Topic, headers, asked.Value)
 		if err != nil {
 			return nil, err
 		}
-		return json.RawMessage(must(protojson.Marshal(order.(proto.Message)))), nil
+		return json.RawMessage(must(protojson.Marshal(message.(proto.Message)))), nil
 	}
 	record := &map[string]any{}
 	return record, deserializer.DeserializeWithHeadersInto(asked.Topic, headers, asked.Value, record)
 }
 
-func orderType(files []json.RawMessage) protoreflect.MessageType {
+func messageType(asked request) protoreflect.MessageType {
 	known := &protoregistry.Files{}
 	check(known.RegisterFile(timestamppb.File_google_protobuf_timestamp_proto))
-	for _, text := range files {
+	for _, text := range asked.Files {
 		file := &descriptorpb.FileDescriptorProto{}
 		check(protojson.Unmarshal(text, file))
 		check(known.RegisterFile(must(protodesc.NewFile(file, known))))
 	}
-	return must(dynamicpb.NewTypes(known).FindMessageByName("shop.Order"))
+	return must(dynamicpb.NewTypes(known).FindMessageByName(protoreflect.FullName(asked.Message)))
 }
 
 func must[T any](value T, err error) T {

@@ -13,18 +13,20 @@ const CLASSES = {
 
 const mapValues = (object, change) => Object.fromEntries(Object.entries(object).map(([key, each]) => [key, change(each)]));
 
-function orderType(files) {
+const MODES = { register: { autoRegisterSchemas: true }, look_up: {}, latest: { useLatestVersion: true } };
+
+function messageType(files, message) {
   const own = files.map((each) => fromJson(wellKnown.FileDescriptorProtoSchema, each));
   const file = [wellKnown.file_google_protobuf_timestamp.proto, ...own];
-  return createFileRegistry(create(wellKnown.FileDescriptorSetSchema, { file })).getMessage("shop.Order");
+  return createFileRegistry(create(wellKnown.FileDescriptorSetSchema, { file })).getMessage(message);
 }
 
-async function write(registry, { format, topic, record, place, files, references }) {
+async function write(registry, { format, topic, record, place, files, message, mode, references }) {
   // A schema that the serializer derives from a value cannot have references.
-  const settings = references?.length ? { useLatestVersion: true } : { autoRegisterSchemas: true };
+  const settings = { ...MODES[mode ?? (references.length ? "latest" : "register")] };
   if (place === "header") settings.schemaIdSerializer = confluent.HeaderSchemaIdSerializer;
   const serializer = new CLASSES[format][0](registry, confluent.SerdeType.VALUE, settings);
-  const type = files && orderType(files);
+  const type = files && messageType(files, message);
   if (type) serializer.registry.add(type);
   const headers = {};
   const value = await serializer.serialize(topic, type ? fromJson(type, record) : record, headers);
@@ -41,7 +43,8 @@ async function read(registry, { format, topic, value, headers }) {
 async function main() {
   for await (const line of createInterface({ input: process.stdin })) {
     const request = JSON.parse(line);
-    const registry = new confluent.SchemaRegistryClient({ baseURLs: request.urls });
+    const createAxiosDefaults = { headers: request.http_headers };
+    const registry = new confluent.SchemaRegistryClient({ baseURLs: request.urls, createAxiosDefaults });
     const answer = await (request.record ? write : read)(registry, request).then(
       (result) => ({ result }),
       (error) => ({ error: `${error} (status ${error.status})` }),

@@ -12,21 +12,27 @@ from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, Proto
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory, timestamp_pb2
 
+PROTOBUF_MODES: dict[str, dict[str, Any]] = {
+    "register": {},
+    "look_up": {"auto.register.schemas": False},
+    "latest": {"auto.register.schemas": False, "use.latest.version": True},
+}
 
-def order_class(files: list[Any]) -> Any:
+
+def message_class(request: Any) -> Any:
     pool = descriptor_pool.DescriptorPool()
     pool.AddSerializedFile(timestamp_pb2.DESCRIPTOR.serialized_pb)
-    for file in files:
+    for file in request["files"]:
         pool.Add(json_format.ParseDict(file, descriptor_pb2.FileDescriptorProto()))
-    return message_factory.GetMessageClass(pool.FindMessageTypeByName("shop.Order"))
+    return message_factory.GetMessageClass(pool.FindMessageTypeByName(request["message"]))
 
 
 def write(registry: Any, request: Any) -> object:
     settings = {"schema.id.serializer": header_schema_id_serializer} if request["place"] == "header" else {}
     record = request["record"]
     if request["format"] == "PROTOBUF":
-        record = json_format.ParseDict(record, order_class(request["files"])())
-        serializer = ProtobufSerializer(type(record), registry, settings)
+        record = json_format.ParseDict(record, message_class(request)())
+        serializer = ProtobufSerializer(type(record), registry, settings | PROTOBUF_MODES[request["mode"]])
     else:
         references = [SchemaReference(**each) for each in request["references"]]
         schema = Schema(json.dumps(request["schema"]), request["format"], references)
@@ -41,7 +47,7 @@ def read(registry: Any, request: Any) -> object:
     headers = {name: b64decode(value) for name, value in request["headers"].items()}
     value, context = b64decode(request["value"]), SerializationContext(request["topic"], MessageField.VALUE, headers)
     if request["format"] == "PROTOBUF":
-        return json_format.MessageToDict(ProtobufDeserializer(order_class(request["files"]), None, registry)(value, context))
+        return json_format.MessageToDict(ProtobufDeserializer(message_class(request), None, registry)(value, context))
     kind = AvroDeserializer if request["format"] == "AVRO" else JSONDeserializer
     return kind(schema_str=None, schema_registry_client=registry)(value, context)
 
