@@ -71,7 +71,7 @@ class JavaModel:
         return {message.first_field: value[path_end + 2:].decode()}
 
 
-def call(method: str, url: str, body: object = None) -> Any:
+def call(method: str, url: str, body: Any = None) -> Any:
     answer = requests.request(method, url, json=body, timeout=PATIENCE_SECONDS)
     answer.raise_for_status()
     return answer.json()

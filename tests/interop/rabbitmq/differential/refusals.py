@@ -24,7 +24,7 @@ def declare(name: str, **arguments: object) -> Request:
     return lambda channel: channel.queue_declare(name, durable=True, arguments=table)
 
 
-def publish(exchange: str, **properties: object) -> Request:
+def publish(exchange: str, **properties: Any) -> Request:
     return lambda channel: channel.basic_publish(exchange, "jobs", b"", pika.BasicProperties(**properties))
 
 
