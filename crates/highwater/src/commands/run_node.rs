@@ -10,7 +10,7 @@ mod broken_invariant;
 use std::convert::Infallible;
 use std::io;
 
-use highwater_cli::error::{CliError, INTERRUPTED};
+use highwater_cli::error::CliError;
 use highwater_cli::interrupt::{SignalDebouncer, StopRequest};
 use highwater_cli::output::say;
 use highwater_server::{Node, NodeFailure, StartError};
@@ -65,7 +65,7 @@ pub(crate) async fn run(
     notices.say("stopping; press Ctrl-C again to stop immediately");
     tokio::select! {
         ended = node.shutdown() => ended.map_err(CliError::NodeShutdown)?,
-        () = stop.received() => std::process::exit(INTERRUPTED.into()),
+        () = stop.received() => std::process::exit(highwater_types::exit_code::INTERRUPTED),
     }
     notices.say("stopped");
     Ok(())

@@ -10,21 +10,10 @@ use std::time::Duration;
 use highwater_client::ClientError;
 use highwater_schemas::SchemaId;
 use highwater_server::NodeFailure;
+use highwater_types::exit_code::{CONDITION_FAILED, DISK_FAILED, FAILURE, INTERRUPTED, NODE_REMOVED, USAGE};
 
 use crate::commands::produce::Undelivered;
 use crate::output::span;
-
-/// Exit code of a `diff` with differences, a lag above its limit, and a `produce` whose key has changed. 1 and 2 are errors.
-const DIFFERS: u8 = 3;
-/// Exit code after a disk failure.
-const DISK_FAILED: u8 = 74;
-/// Exit code if the cluster removed the node or was recovered without it.
-const SHUT_OUT: u8 = 77;
-const _: () = assert!(SHUT_OUT as i32 == highwater_types::exit_code::NODE_REMOVED);
-const _: () = assert!(DISK_FAILED as i32 == highwater_types::exit_code::DISK_FAILED);
-
-/// Exit code reported by shells for a process terminated by Ctrl-C.
-pub const INTERRUPTED: u8 = 130;
 
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "each message describes its variant and fields")]
@@ -263,10 +252,9 @@ impl CliError {
             || matches!(self, Self::RegistryUnavailable { .. })
     }
 
-    /// Returns 2 for invalid arguments or settings, 3 for differences, a lag or a conflict, 74 after a disk failure, 77 if
-    /// the cluster continues without the node, 130 after Ctrl-C, and 1 for all other errors.
+    /// Returns one of the [exit codes](highwater_types::exit_code).
     pub fn exit_code(&self) -> u8 {
-        match self {
+        let code = match self {
             Self::Client(
                 ClientError::InvalidAddress { .. }
                 | ClientError::ImpossiblePort { .. }
@@ -284,23 +272,24 @@ impl CliError {
             | Self::ExternalAddresses { .. }
             | Self::NoSuchNode { .. }
             | Self::NoTerminalToConfirm { .. }
-            | Self::PortTooHigh { .. } => 2,
+            | Self::PortTooHigh { .. } => USAGE,
             Self::NodeStart(error)
                 if matches!(**error, highwater_server::StartError::CertificateLacksHost { .. }) =>
             {
-                2
+                USAGE
             }
             Self::Differs { .. } | Self::LagTooHigh { .. } | Self::Client(ClientError::Conflict { .. }) => {
-                DIFFERS
+                CONDITION_FAILED
             }
             Self::WaitInterrupted { .. } | Self::InputInterrupted => INTERRUPTED,
             Self::NodeFailed(
                 NodeFailure::Disk { .. } | NodeFailure::DataNotNeeded | NodeFailure::OldCopy { .. },
             ) => DISK_FAILED,
-            Self::NodeFailed(NodeFailure::ShutOut { .. }) => SHUT_OUT,
+            Self::NodeFailed(NodeFailure::ShutOut { .. }) => NODE_REMOVED,
             Self::NodeShutdown(error) if error.is_disk_failure() => DISK_FAILED,
-            _ => 1,
-        }
+            _ => FAILURE,
+        };
+        u8::try_from(code).expect("each exit code is a byte")
     }
 }
 

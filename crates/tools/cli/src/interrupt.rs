@@ -10,7 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::error::{CliError, INTERRUPTED};
+use crate::error::CliError;
 
 /// Signals within this time after the first one count as duplicates. Nobody presses a key twice that fast.
 const DUPLICATE_WINDOW: Duration = Duration::from_millis(100);
@@ -71,7 +71,7 @@ impl Interrupt {
                 match signals.observe() {
                     StopRequest::First => _ = sender.send_replace(true),
                     StopRequest::Duplicate => {}
-                    StopRequest::Repeated => std::process::exit(INTERRUPTED.into()),
+                    StopRequest::Repeated => std::process::exit(highwater_types::exit_code::INTERRUPTED),
                 }
             }
         });

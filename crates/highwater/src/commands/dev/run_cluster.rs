@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::absolute;
 
-use highwater_cli::error::{CliError, INTERRUPTED};
+use highwater_cli::error::CliError;
 use highwater_cli::output::{Table, print_text, say};
 use tokio::net::UnixStream;
 
@@ -46,7 +46,7 @@ pub(super) async fn run(layout: Layout, has_demo: bool) -> Result<(), CliError> 
     if is_killed {
         cluster.kill();
         drop(socket);
-        std::process::exit(INTERRUPTED.into());
+        std::process::exit(highwater_types::exit_code::INTERRUPTED);
     }
     say("stopped");
     outcome
