@@ -1,4 +1,6 @@
 //! Errors returned to clients. Each listener (gRPC, Kafka, AMQP) maps them to the codes of its protocol.
+//!
+//! The manual's table is generated from the comments of the variants.
 
 use std::fmt;
 
@@ -9,6 +11,7 @@ pub enum ErrorCode {
     /// The request is malformed or inconsistent.
     InvalidRequest,
     /// The topic or partition does not exist.
+    /// Create the topic, or see `highwater topic list`.
     UnknownTopicOrPartition,
     /// No topic has this id. The topic may have been deleted and recreated.
     UnknownTopicId,
@@ -25,6 +28,7 @@ pub enum ErrorCode {
     /// The batch is corrupt: its length, checksum or structure is wrong.
     CorruptMessage,
     /// The batch is larger than the topic's `max.message.bytes`.
+    /// Send fewer or smaller records, or raise that setting.
     MessageTooLarge,
     /// The batch is intact but invalid, for example because a record in a compacted topic has no key.
     InvalidRecord,
@@ -33,6 +37,7 @@ pub enum ErrorCode {
     /// The compression codec is unknown.
     UnsupportedCompressionType,
     /// The offset is outside the log.
+    /// The records were deleted or lost, or do not exist yet. Start again at `earliest` or `latest`.
     OffsetOutOfRange,
     /// The new leader does not know the high watermark yet (KIP-207).
     OffsetNotAvailable,
@@ -45,16 +50,21 @@ pub enum ErrorCode {
     /// The client's leader epoch is newer than the node's. The node will learn the new epoch soon.
     UnknownLeaderEpoch,
     /// The producer's sequence number leaves a gap, or is older than all batches that the partition remembers.
+    /// Start a new producer, or get a new writer.
     OutOfOrderSequence,
     /// The producer's epoch was fenced by a newer epoch of the same producer id.
+    /// Start a new producer, or get a new writer.
     InvalidProducerEpoch,
     /// The partition no longer has state for this producer id.
+    /// Start a new producer, or get a new writer.
     UnknownProducerId,
     /// The consumer group does not exist.
     UnknownGroup,
     /// The operation requires an empty consumer group, but the group has members.
+    /// Stop its consumers, and wait until their sessions or leases have ended.
     GroupNotEmpty,
     /// The queue does not exist.
+    /// Create the queue, or see `highwater queue list`.
     UnknownQueue,
     /// The consumer group does not have this member, because the member left or its session timed out. The
     /// member has to rejoin.
@@ -76,6 +86,7 @@ pub enum ErrorCode {
     /// The classic group is rebalancing. The member has to rejoin.
     RebalanceInProgress,
     /// The member and the group have no group protocol in common.
+    /// For example, the members are Kafka Connect workers. Use another group.
     InconsistentGroupProtocol,
     /// The session timeout is outside the allowed range.
     InvalidSessionTimeout,
@@ -83,28 +94,35 @@ pub enum ErrorCode {
     /// another directory.
     NodeRemoved,
     /// The disk does not have enough free space. Nothing was written.
+    /// Free space on the leader, or on the followers that it needs.
     NoSpace,
     /// The partition is out of service because its stored data is corrupt.
+    /// `highwater partition describe` shows the damage.
     Quarantined,
     /// The node reached a limit. Retrying later can succeed.
     Throttled,
     /// The request was not completed in time. A write may or may not have taken effect.
+    /// Retry with the same token, or the same producer id and sequence number.
     Timeout,
     /// The node cannot serve the request right now, for example because it is starting up or shutting down.
     Unavailable,
     /// This version does not support the feature.
     Unsupported,
     /// The client has not authenticated, or its credentials are invalid.
+    /// Check the profile, the password or the token.
     Unauthenticated,
     /// The client is not authorized to do this.
+    /// The message names the missing right, which `highwater acl add` grants.
     AccessDenied,
     /// Internal error. The node's log has the details.
     Internal,
     /// No producer has this transactional id, or it has expired.
     UnknownTransactionalId,
     /// A newer producer has taken over the transactional id.
+    /// The older producer has to stop.
     ProducerFenced,
     /// The transaction was aborted by its timeout or by an operator.
+    /// End the transaction with an abort, and begin a new one.
     TransactionAborted,
     /// No transaction is open, or it has ended the other way.
     InvalidTransactionState,
@@ -115,6 +133,7 @@ pub enum ErrorCode {
     /// An unfinished transaction may still change the offset.
     UnstableOffsetCommit,
     /// The partition does not end at the offset that a write expects. Nothing was written.
+    /// Read the new records, and decide again.
     OffsetMismatch,
     /// The schema registry has no such subject.
     UnknownSubject,
