@@ -99,13 +99,13 @@ pub(crate) enum Command {
     /// Create, list, describe, change and delete topics
     #[command(subcommand)]
     Topic(admin::topic::TopicCommand),
-    /// Show the cluster's health, or create a new cluster
+    /// Show the cluster's health, change its settings, or create a new cluster
     #[command(subcommand)]
     Cluster(commands::cluster::ClusterCommand),
     /// List and describe nodes, put them into maintenance mode, and drain or remove them
     #[command(subcommand)]
     Node(admin::node::NodeCommand),
-    /// Describe a partition, or transfer its leadership
+    /// Describe or recover a partition, or transfer its leadership
     #[command(subcommand)]
     Partition(admin::partition::PartitionCommand),
     /// Move replicas between nodes
@@ -120,16 +120,16 @@ pub(crate) enum Command {
     /// List and change quotas: how many bytes per second clients may produce and consume
     #[command(subcommand)]
     Quota(admin::quota::QuotaCommand),
-    /// Make topics, queues, users, access rules and quotas what files say
+    /// Change topics, queues, users, access rules and quotas to match files
     Apply(admin::apply::ApplyArgs),
-    /// Show what `apply` would change. Exits with status 3 if there is anything
+    /// Show what `apply` would change. Exits with status 3 if anything differs
     Diff(admin::apply::DiffArgs),
     /// Print the cluster's topics, queues, users, rules and quotas as a file for `apply`
     Export,
     /// List and describe consumer groups, show their lag, and reset or copy their offsets
     #[command(subcommand)]
     Group(admin::group::GroupCommand),
-    /// Take, list and check restore points, and restore a lost cluster
+    /// Create, list and verify backups, and restore a lost cluster
     #[command(subcommand)]
     Backup(admin::backup::BackupCommand),
     /// Find the transactions that hold readers back, and abort them
@@ -137,10 +137,10 @@ pub(crate) enum Command {
     Transaction(admin::transaction::TransactionCommand),
     /// Create work queues, put and take messages, and show why messages failed
     Queue(admin::queue::QueueArgs),
-    /// Move in from RabbitMQ, and manage virtual hosts with their users and policies
+    /// Migrate from RabbitMQ, and manage virtual hosts with their users and policies
     #[command(subcommand)]
     Rabbitmq(admin::rabbitmq::RabbitmqCommand),
-    /// Move topics from Apache Kafka, with their offsets, settings, groups and rules
+    /// Migrate topics from Apache Kafka, with their offsets, settings, groups and ACLs
     #[command(subcommand)]
     Kafka(admin::kafka::KafkaCommand),
     /// Register, check and delete the schemas of records, and copy a registry
@@ -155,14 +155,14 @@ pub(crate) enum Command {
     Bench(bench::BenchCommand),
     /// Check a stopped node's data directory, a segment file, or an object of the bucket
     Inspect(commands::inspect::InspectArgs),
-    /// Restore a cluster that has lost its majority for good, from one stopped node
+    /// Recover a cluster from one surviving node, or from snapshots of all disks
     Recover(commands::recover::RecoverArgs),
     /// Check whether a node is ready. Meant for container health checks
     Health(commands::health::HealthArgs),
     /// Give clusters names, and choose the one that commands use by default
     #[command(subcommand)]
     Context(context::ContextCommand),
-    /// Collect the facts for a report of a fault
+    /// Collect diagnostics for a bug report
     #[command(subcommand)]
     Debug(admin::debug::DebugCommand),
     /// Print a script that completes commands, topics, groups and queues in your shell

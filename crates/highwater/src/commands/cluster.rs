@@ -20,7 +20,7 @@ pub(crate) enum ClusterCommand {
     Describe,
     /// Show the settings that can be changed while the cluster runs
     Settings,
-    /// Change such settings, for example to pause the balancer or to throttle moves
+    /// Change cluster settings, for example to pause the balancer or to throttle moves
     Set(settings::SetArgs),
     /// Create a cluster from new nodes that are waiting to join one. Safe to repeat
     Init(init::InitArgs),

@@ -52,8 +52,7 @@ pub(crate) struct PrepareArgs {
     /// Number of pods [default: 3, or the number of the last call]
     #[arg(long, value_name = "N", requires = "kubernetes", conflicts_with_all = ["hosts", "renew", "admin"], value_parser = clap::value_parser!(u8).range(1..))]
     nodes: Option<u8>,
-    /// Address of each node for clients outside its network, in the order of the nodes. It must lead to the node's first port.
-    /// Kafka clients use port 9094, or the given port plus 3, which must lead to the node's listen.kafka_external
+    /// Address of each node for clients outside its network, in the order of the nodes. The address must reach the node's first port. Kafka clients use port 9094, or the given port plus 3, which must lead to the node's listen.kafka_external
     #[arg(long, value_name = "HOST[:PORT],…", value_delimiter = ',', requires = "named", conflicts_with_all = ["renew", "admin"])]
     external: Vec<String>,
     /// Further names for the certificates of all nodes, such as that of a load balancer. Later calls keep them
@@ -62,14 +61,14 @@ pub(crate) struct PrepareArgs {
     /// Write files for additional nodes of a cluster that has already been prepared. A known host keeps its id
     #[arg(long, conflicts_with_all = ["renew", "admin"])]
     add: bool,
-    /// Give this node the HOST instead of its present one: in its file and certificate, in the seeds of the other nodes,
+    /// Move this node to HOST. Changes the address in its file and certificate, in the seeds of the other nodes,
     /// and in the profiles
     #[arg(long = "move", value_name = "NODE", requires = "hosts", conflicts_with_all = ["add", "renew", "admin", "kubernetes"])]
     moved: Option<u64>,
     /// Take a node that has left the cluster out of the seeds and the profiles
     #[arg(long, value_name = "NODE", conflicts_with_all = ["named", "moved", "add", "renew", "admin"])]
     remove: Option<u64>,
-    /// Also write the present addresses into this profile; may be repeated. Those in the directory always get them
+    /// Also write the present addresses into this profile; may be repeated. The profiles in --out are always updated
     #[arg(long, value_name = "FILE")]
     also_profile: Vec<PathBuf>,
     /// Replace the certificates in all files, without other changes

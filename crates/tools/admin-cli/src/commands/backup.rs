@@ -32,11 +32,11 @@ pub enum BackupCommand {
     },
     /// Download all objects of a restore point, and check each byte
     Verify(verify::VerifyArgs),
-    /// Fill this empty cluster from a restore point of a lost one
+    /// Restore a backup into this cluster, which must be empty
     Restore(restore::ClusterArgs),
     /// Copy the newest restore point to the bucket of a second site. Needs no running cluster
     Copy(Box<copy::CopyArgs>),
-    /// Keep this cluster's history in the bucket, and delete what copies of its disks have stored there
+    /// Delete the backups that another cluster, started from a copy of these disks, has written to the same folder
     #[command(after_help = examples!("highwater backup take-over"))]
     TakeOver {
         /// Do not ask for confirmation

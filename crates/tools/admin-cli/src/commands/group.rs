@@ -33,7 +33,7 @@ pub enum GroupCommand {
     Lag(lag::LagArgs),
     /// Preview new committed offsets for a group, or set them with --execute (only if the group has no members)
     Reset(reset::ResetArgs),
-    /// Preview giving a group the committed offsets of another, or do it with --execute
+    /// Copy one group's committed offsets to another group. Without --execute, only shows the changes
     #[command(visible_alias = "copy")]
     CopyOffsets(reset::CopyArgs),
     /// Delete a group's committed offsets for a topic that no member reads

@@ -20,7 +20,7 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Subcommand)]
 pub enum KafkaCommand {
-    /// Copy what is new in Kafka into the cluster's bucket, while Kafka's clients go on. With --finish, create the topics
+    /// Copy what is new in Kafka into the cluster's bucket, while Kafka's clients keep running. With --finish, create the topics
     Move(MoveArgs),
 }
 
@@ -31,7 +31,7 @@ pub enum KafkaCommand {
     "highwater kafka move --from kafka:9092 --bucket s3://backups/shop --finish",
 ))]
 pub struct MoveArgs {
-    /// Kafka's bootstrap servers. They are only read
+    /// Kafka's bootstrap servers. The command never writes to Kafka
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', required = true)]
     from: Vec<String>,
     /// The storage.url or storage.restore_url of Highwater's nodes
@@ -55,7 +55,7 @@ pub struct MoveArgs {
     /// After Kafka's clients have stopped: copy the rest, and create the rules, quotas, topics and groups
     #[arg(long, group = "step")]
     finish: bool,
-    /// Move no access rule, because you add them yourself
+    /// Do not move ACLs. Add the access rules yourself
     #[arg(long)]
     skip_rules: bool,
     /// Connect to Kafka with TLS

@@ -51,8 +51,8 @@ pub enum NodeCommand {
         "highwater node may-stop 2 --timeout 10m                  # waits until the others have caught up",
     ))]
     MayStop(may_stop::MayStopArgs),
-    /// For the stop hook of a container: wait for what waiting can mend, then move the leaders off the node that --server
-    /// names. Unlike maintenance, this ends with the node's process
+    /// For the stop hook of a container: wait for replicas to catch up, then move the leaders off the node that --server
+    /// names. Does not wait for problems that need an operator. Unlike maintenance, the state ends with the node's process
     #[command(after_help = examples!(
         "highwater node prepare-stop --server unix:/var/lib/highwater/admin.sock",
     ))]
@@ -71,7 +71,7 @@ pub enum NodeCommand {
         "highwater node remove 1                                  # after `highwater node drain 1`",
     ))]
     Remove(remove::RemoveArgs),
-    /// Give up the data of a node that does not answer, so that it can join with an empty data directory
+    /// Declare the data of an unreachable node lost, so that the node can rejoin with an empty data directory
     #[command(after_help = examples!(
         "highwater node replace 3                                 # if its data is gone for good",
     ))]

@@ -31,7 +31,7 @@ pub enum SchemaCommand {
     Register(register::RegisterArgs),
     /// Check whether a schema is compatible with a subject. Exits with 1 if it is not
     Check(check::CheckArgs),
-    /// Delete a version or a whole subject. Its records can still be decoded
+    /// Soft-delete a version or a whole subject. Existing records can still be decoded
     Delete(delete::DeleteArgs),
     /// Show the compatibility level and the mode of the registry or of a subject
     #[command(after_help = examples!(

@@ -19,7 +19,7 @@ pub enum TransactionCommand {
     /// List the unfinished transactions, oldest first
     #[command(after_help = examples!("highwater transaction list"))]
     List {
-        /// Also list the transactional ids without one
+        /// Also list the transactional ids that have no unfinished transaction
         #[arg(long)]
         all: bool,
     },
@@ -29,7 +29,7 @@ pub enum TransactionCommand {
         /// The transactional id
         id: String,
     },
-    /// Abort an open transaction, as its timeout would. Flink loses its records if a checkpoint has included them
+    /// Abort an open transaction. If a Flink checkpoint includes the transaction, its records are lost
     #[command(after_help = examples!("highwater transaction abort payments-1"))]
     Abort {
         /// The transactional id

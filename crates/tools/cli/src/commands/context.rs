@@ -30,7 +30,7 @@ pub enum ContextCommand {
         /// Name of the context
         #[arg(required_unless_present = "none")]
         name: Option<String>,
-        /// Have no default context, and use the node on this machine again
+        /// Unset the default context, and use the node on this machine again
         #[arg(long, conflicts_with = "name")]
         none: bool,
     },

@@ -76,7 +76,7 @@ impl CliError {
             Self::GroupInUse { .. } => END_MEMBERS,
             Self::IncompatibleSchema { .. } => MAKE_COMPATIBLE,
             Self::RegistryUnavailable { reason, .. } if reason.contains("UnknownIssuer") => {
-                "name the authority that has signed its certificate with --ca FILE"
+                "name the authority that has signed the registry's certificate with --ca FILE"
             }
             Self::RegistryUnavailable { .. } => "check the address; it is safe to repeat the command",
             Self::RegistryRefused { status: 401 | 403, .. } => {
@@ -225,11 +225,11 @@ fn code_hint(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::SchemaNotDeleted => "run the command without --permanent first",
         ErrorCode::GroupNotEmpty => END_MEMBERS,
         ErrorCode::LeaderNotAvailable | ErrorCode::NotLeader => {
-            "this resolves itself once another replica becomes the leader; `highwater cluster status` shows \
+            "the partition works again once another replica becomes the leader; `highwater cluster status` shows \
              whether too many nodes are down"
         }
         ErrorCode::NoSpace => {
-            "`highwater cluster status` says which disk lacks space or inodes; the node resumes automatically once it has them"
+            "`highwater cluster status` says which disk lacks space or inodes; writes resume automatically once there is room"
         }
         _ => return None,
     })

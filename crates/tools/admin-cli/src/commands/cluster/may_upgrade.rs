@@ -23,7 +23,7 @@ pub struct MayUpgradeArgs {
     /// Number of nodes after the upgrade. Fails if a member has a higher id, and so would be dropped
     #[arg(long, value_name = "N")]
     nodes: Option<u64>,
-    /// Succeed if the name of no server exists, as before the first installation in Kubernetes
+    /// Succeed if none of the servers' host names resolves, as before the first installation in Kubernetes
     #[arg(long)]
     if_exists: bool,
     /// Wait up to this time for nodes that are down or behind

@@ -7,7 +7,7 @@ use highwater_client::v1::QueueOverflow;
 /// What happens when a queue exceeds its maximum length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Overflow {
-    /// The oldest messages count as failed
+    /// The oldest messages are dead-lettered, or deleted without a dead-letter queue
     DropOldest,
     /// New messages are rejected
     RejectNew,

@@ -22,7 +22,7 @@ pub struct RegisterArgs {
     subject: String,
     #[command(flatten)]
     schema: SchemaFile,
-    /// First sort all that has no meaningful order, such as the keys of a JSON schema
+    /// Sort the parts whose order has no meaning, such as the keys of a JSON schema
     #[arg(long)]
     normalize: bool,
 }

@@ -46,7 +46,7 @@ pub struct SetArgs {
     /// Which changes are allowed. READONLY_OVERRIDE also applies to subjects with a mode of their own
     #[arg(long, group = "change", value_parser = [READWRITE, READONLY, "READONLY_OVERRIDE", IMPORT], ignore_case = true)]
     mode: Option<String>,
-    /// First remove all settings but the mode
+    /// Remove all settings except the mode, before the other options apply
     #[arg(long, group = "change")]
     reset: bool,
     /// Remove the mode

@@ -20,7 +20,7 @@ pub(super) struct SchemaArgs {
     /// The Protobuf message of the values [default: the first one in the schema]
     #[arg(long, value_name = "NAME", requires = "schema")]
     message: Option<String>,
-    /// Like --schema, for the keys. Choose a key separator that they do not contain, such as \t
+    /// Like --schema, for the keys. Choose a key separator that no key contains, such as \t
     #[arg(long, value_name = "SUBJECT")]
     key_schema: Option<String>,
     /// The version of --key-schema [default: the latest]
