@@ -14,6 +14,7 @@
 //! | call a node's HTTP listener | [`HttpRequest`] |
 //! | make a randomized test repeatable | [`seed`], [`seeds`] |
 //! | run fewer cases of a long test for each change | [`is_quick`] |
+//! | keep a generated part of the manual current | [`assert_generated`] |
 //! | leave out what the machine cannot run | [`require!`], [`skip`] |
 //!
 //! The harness never depends on a crate that a node consists of, so the tests of every layer can use it without building
@@ -21,6 +22,7 @@
 
 mod depth;
 mod folder;
+mod generated_text;
 mod http_request;
 mod in_process;
 mod machines;
@@ -34,6 +36,7 @@ mod waiting;
 
 pub use depth::is_quick;
 pub use folder::Folder;
+pub use generated_text::{assert_generated, markdown_table, updates_reference};
 pub use http_request::{HttpRequest, HttpResponse};
 pub use in_process::start_in_process;
 pub use machines::Machines;
