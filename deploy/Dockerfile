@@ -3,7 +3,7 @@
 #   docker build -f deploy/Dockerfile -t highwater .
 #   docker run --rm -e HIGHWATER_STANDALONE=true -p 127.0.0.1:7402:7402 -p 127.0.0.1:9094:9094 highwater
 #
-# This node has no logins, so publish its ports only where every client may do everything. docs/containers.md has the
+# This node has no logins, so publish its ports only where every client may do everything. docs/operate/containers.md has the
 # other ports, and a cluster with TLS.
 
 FROM rust:1.95.0-alpine AS build

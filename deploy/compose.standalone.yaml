@@ -1,4 +1,4 @@
-# One node without logins, for development and tests: docs/containers.md.
+# One node without logins, for development and tests: docs/operate/containers.md.
 name: highwater-standalone
 services:
   highwater:

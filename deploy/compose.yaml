@@ -15,7 +15,7 @@
 # With such a login, programs in the network highwater_default can connect to the nodes: at the addresses in the file,
 # with a Kafka client at node-1:9092, or with a RabbitMQ client at node-1:5672. Programs on this machine use localhost
 # instead, with the ports 17400, 17403 (Kafka) and 17404 (RabbitMQ). The console is at https://localhost:17402.
-# docs/containers.md says more. `down --volumes` deletes the certificates and all records.
+# docs/operate/containers.md says more. `down --volumes` deletes the certificates and all records.
 
 name: highwater
 

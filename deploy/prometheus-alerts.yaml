@@ -1,5 +1,5 @@
 # Alerts for a Highwater cluster. Add the path of this file to `rule_files` in prometheus.yml. The alerts
-# assume that a job called highwater scrapes the nodes. docs/monitoring.md explains the metrics.
+# assume that a job called highwater scrapes the nodes. docs/reference/metrics.md explains the metrics.
 #
 # Several clusters can share this file. Their id tells them apart, and so do the labels `namespace` and `cluster`.
 groups:

@@ -51,7 +51,7 @@ def measure(servers: Servers, system: LimitedCluster, is_short: bool) -> Iterato
 
 
 def replace(servers: Servers, system: LimitedCluster) -> None:
-    """Follows "Move a node to another machine" in docs/operate.md."""
+    """Follows "Move a node to another machine" in docs/operate/routine-tasks.md."""
     servers.command_line(system.cluster, "node", "maintenance", REPLACED_NODE)
     servers.restart_empty(system.cluster, REPLACED_NODE)
     servers.command_line(system.cluster, "cluster", "status", "--wait=healthy", f"--timeout={CATCH_UP_SECONDS_MAX}s")

@@ -73,7 +73,7 @@ func (w *writer) writeIfUnchanged(ctx context.Context, key string, value []byte,
 	return true
 }
 
-// poll is the loop of docs/stubs.md, at the first node and with default settings.
+// poll is the loop of docs/build/stubs.md, at the first node and with default settings.
 func poll(ctx context.Context, clients []client) (records int64) {
 	first, isHighwater := clients[0].(*writer)
 	if !isHighwater {

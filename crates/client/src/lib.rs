@@ -270,7 +270,7 @@ pub use highwater_types::{
 #[doc = include_str!("../README.md")]
 struct Readme;
 
-/// Compiles the program in the guide.
+/// Compiles the program in the manual.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/guide.md")]
-struct Guide;
+#[doc = include_str!("../../../docs/build/transactions.md")]
+struct Manual;

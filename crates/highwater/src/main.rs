@@ -7,6 +7,8 @@
 mod cli;
 mod commands;
 #[cfg(test)]
+mod reference;
+#[cfg(test)]
 mod released;
 mod settings;
 

@@ -16,6 +16,8 @@ pub(crate) mod example_file;
 mod file;
 mod flags;
 #[cfg(test)]
+mod reference;
+#[cfg(test)]
 mod released;
 mod setting;
 mod setting_error;

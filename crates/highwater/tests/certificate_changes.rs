@@ -1,4 +1,4 @@
-//! Tests the instructions in `docs/security.md` for adding TLS to a cluster, and for replacing its certificates and its
+//! Tests the instructions in `docs/operate/security.md` for adding TLS to a cluster, and for replacing its certificates and its
 //! certificate authority, while clients write and read. No record may be lost, and no change may cause a longer pause than
 //! a rolling restart.
 

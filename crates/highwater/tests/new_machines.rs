@@ -1,4 +1,4 @@
-//! Tests that the machines of a cluster with TLS can come and go, with the commands of docs/operate.md.
+//! Tests that the machines of a cluster with TLS can come and go, with the commands of docs/operate/routine-tasks.md.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,8 +18,9 @@ const MESSAGE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the commands under "Move a node to another machine". A comment stands for the work on the machines.
 fn steps_of_the_manual() -> Vec<&'static str> {
-    let (_, section) =
-        include_str!("../../../docs/operate.md").split_once("## Move a node to another machine").unwrap();
+    let (_, section) = include_str!("../../../docs/operate/routine-tasks.md")
+        .split_once("## Move a node to another machine")
+        .unwrap();
     let block = section.split("```").nth(1).unwrap();
     block.lines().skip(1).map(|line| line.split("  #").next().unwrap().trim()).collect()
 }

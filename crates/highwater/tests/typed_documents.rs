@@ -1,4 +1,5 @@
-//! Runs the commands in README.md, docs/guide.md and docs/queues.md, and compares their output with the documented output.
+//! Runs the commands of the README, the tutorial and the pages that continue it, and compares their output with the page.
+//! tests/e2e/manual runs the procedures for operators.
 //!
 //! In a `console` block, a command starts with `$ ` and continues on lines that start with `> `. The lines
 //! below a command are its expected output. A line `...` matches any number of lines. Differences in numbers,
@@ -22,10 +23,12 @@ fn document(path: &str) -> String {
     fs::read_to_string(root.join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// Returns the text below a heading, up to the next heading of the same level.
-fn section<'a>(document: &'a str, heading: &str) -> &'a str {
-    let (_, section) = document.split_once(&format!("\n{heading}\n")).unwrap_or_else(|| panic!("no {heading}"));
-    section.split("\n## ").next().expect("a first part")
+/// Returns the tutorial's parts: with a running node, with the stopped node, and with a cluster.
+fn tutorial() -> [String; 3] {
+    let page = document("docs/start/tutorial.md");
+    let (running, rest) = page.split_once("## Look at the files").expect("the heading");
+    let (stopped, cluster) = rest.split_once("## Kill a node of a cluster").expect("the heading");
+    [running, stopped, cluster].map(str::to_owned)
 }
 
 /// Returns the code blocks in `language`.
@@ -89,6 +92,13 @@ impl Terminal {
         }
     }
 
+    /// Runs all `console` blocks of a text.
+    fn type_all(&mut self, text: &str) {
+        let typed = blocks(text, "console");
+        assert!(!typed.is_empty(), "no commands in {text}");
+        typed.into_iter().for_each(|block| self.type_console(block));
+    }
+
     /// Runs the commands in a `console` block and checks their output.
     fn type_console(&mut self, block: &str) {
         for step in format!("\n{block}").split("\n$ ").skip(1) {
@@ -148,36 +158,20 @@ fn matches(expected: &[String], found: &[String]) -> bool {
 }
 
 #[test]
-fn the_guides_commands_print_what_it_says() {
+fn the_tutorials_commands_print_what_it_says() {
     let folder = Folder::new();
-    let guide = document("docs/guide.md");
+    let [running, stopped, _] = tutorial();
     let mut node = Node::run_by(dev(folder.path()));
     let mut terminal = Terminal::open(folder.path(), &node.address);
-    let headings = [
-        "Write and read",
-        "Keys, headers and timestamps",
-        "Read and write one key",
-        "Share work in a consumer group",
-        "Replay a group",
-        "Skip a record that always fails",
-        "Hand out tasks from a queue",
-    ];
-    for heading in headings {
-        let typed = blocks(section(&guide, &format!("## {heading}")), "console");
-        assert!(!typed.is_empty(), "{heading} has no commands");
-        typed.into_iter().for_each(|block| terminal.type_console(block));
-    }
-    for block in blocks(section(&document("docs/queues.md"), "## In a minute"), "console") {
-        terminal.type_console(block);
-    }
+    terminal.type_all(&running);
+    terminal.type_all(&document("docs/build/consumer-groups.md"));
+    terminal.type_all(&document("docs/queues/work-queues.md"));
     node.process.stop("INT").expect("the node stops");
-    for block in blocks(section(&guide, "## Look at the files"), "console") {
-        terminal.type_console(block);
-    }
+    terminal.type_all(&stopped);
 }
 
 #[test]
-fn the_readmes_first_record_and_the_guides_cluster_work_as_typed() {
+fn the_readmes_first_record_and_the_tutorials_cluster_work_as_typed() {
     let folder = Folder::new();
     let mut nodes = dev(folder.path()).option("--nodes", "3").spawned();
     nodes.wait_until_printed("\nTry").expect("the nodes start");
@@ -194,7 +188,6 @@ fn the_readmes_first_record_and_the_guides_cluster_work_as_typed() {
         printed = output;
     }
     assert_eq!(printed, "hello, log");
-    for block in blocks(section(&document("docs/guide.md"), "## A cluster on this machine"), "console") {
-        terminal.type_console(&readdress(block, &addresses));
-    }
+    let [.., cluster] = tutorial();
+    terminal.type_all(&readdress(&cluster, &addresses));
 }

@@ -1,4 +1,4 @@
-//! A node's metrics in Prometheus text format. They are listed in `docs/monitoring.md`, and a test compares
+//! A node's metrics in Prometheus text format. They are listed in `docs/reference/metrics.md`, and a test compares
 //! that list with a running node. The names and meanings of released metrics never change.
 //!
 //! This module counts nothing itself. On each request to `/metrics`, it reads the plain counters of the other

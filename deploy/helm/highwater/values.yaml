@@ -92,7 +92,7 @@ podMonitor:
   secret: ""
 
 # Annotations of the nodes' pods, for example for a Prometheus server that discovers its targets by them. That server
-# needs a user who may describe the cluster (docs/monitoring.md), and server_name: RELEASE.NAMESPACE.svc.
+# needs a user who may describe the cluster (docs/operate/monitoring.md), and server_name: RELEASE.NAMESPACE.svc.
 #   prometheus.io/scrape: "true"
 #   prometheus.io/scheme: https
 #   prometheus.io/port: "7402"

@@ -1,4 +1,4 @@
-// What docs/stubs.md leaves to its reader. test_manual.py adds the imports, and puts each example in place of its heading.
+// What docs/build/stubs.md leaves to its reader. test_manual.py adds the imports, and puts each example in place of its heading.
 //
 // Arguments: the nodes' addresses, the example, the number of the record in which the program waits for SIGTERM, and optionally a
 // call after which its transaction is aborted once.

@@ -1,4 +1,4 @@
-"""The pom.xml and the Java of docs/stubs.md, as they are printed there, with a backlog of large records."""
+"""The pom.xml and the Java of docs/build/stubs.md, as they are printed there, with a backlog of large records."""
 
 import os
 import re
@@ -22,7 +22,7 @@ STOP_SECONDS_MAX = 9
 def printed(language):
     """Returns the manual's blocks of code by their headings."""
     blocks = {}
-    for section in (ROOT / "docs/stubs.md").read_text().split("\n## "):
+    for section in (ROOT / "docs/build/stubs.md").read_text().split("\n## "):
         heading = section.partition("\n")[0]
         for block in re.findall(rf"```{language}\n(.*?)```", section, re.DOTALL):
             assert heading not in blocks, f"'{heading}' has two blocks of {language}"

@@ -1,4 +1,4 @@
-"""The examples of docs/http.md, in their order and in one shell."""
+"""The examples of docs/build/http.md, in their order and in one shell."""
 
 import re
 
@@ -22,7 +22,7 @@ def test_each_example_succeeds_as_typed(node, tmp_path):
     for tool in ["curl", "jq"]:
         if not debian_program(tool):
             pytest.skip(f"{tool} is not installed")
-    examples = "".join(re.findall(r"```sh\n(.*?)```", (ROOT / "docs/http.md").read_text(), re.DOTALL))
+    examples = "".join(re.findall(r"```sh\n(.*?)```", (ROOT / "docs/build/http.md").read_text(), re.DOTALL))
     assert "127.0.0.1:7402" in examples
     script = STRICT_SHELL + examples.replace("127.0.0.1:7402", node.address("http"))
     printed = node.clients.start("examples", ["bash", "-c", script], output=tmp_path / "output", forks=True).finish()

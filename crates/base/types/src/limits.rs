@@ -1,6 +1,6 @@
 //! Named limits and sizes. Sizes are in bytes unless the name says otherwise.
 //!
-//! The limits for the memory of a whole node are upper bounds. A node with little memory uses less (docs/memory.md).
+//! The limits for the memory of a whole node are upper bounds. A node with little memory uses less (docs/reference/memory.md).
 
 /// Maximum size of a compressed batch, regardless of the topic's `max.message.bytes`.
 pub const BATCH_BYTES_MAX: usize = 16 << 20;

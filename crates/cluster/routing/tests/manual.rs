@@ -1,10 +1,6 @@
-//! Checks that the manual shows the table of queue settings. With `UPDATE_SETTINGS=1`, writes it there.
+//! Generates the tables of queue settings in `docs/reference/rabbitmq.md`.
 
 use highwater_routing::{Effect, Merge, QUEUE_SETTINGS, QueueSetting};
-
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/policies.md");
-const BEGIN: &str = "<!-- settings -->\n\n";
-const END: &str = "\n<!-- end -->";
 
 fn tables() -> String {
     let mut working =
@@ -51,11 +47,5 @@ fn merge(merge: Merge) -> &'static str {
 
 #[test]
 fn the_manual_has_the_table_of_settings() {
-    let page = std::fs::read_to_string(PAGE).unwrap();
-    let (before, rest) = page.split_once(BEGIN).unwrap();
-    let (shown, after) = rest.split_once(END).unwrap();
-    if std::env::var_os("UPDATE_SETTINGS").is_some() {
-        return std::fs::write(PAGE, format!("{before}{BEGIN}{}{END}{after}", tables())).unwrap();
-    }
-    assert_eq!(shown, tables(), "run this test with UPDATE_SETTINGS=1");
+    highwater_harness::assert_generated("rabbitmq.md", "queue settings", &tables());
 }

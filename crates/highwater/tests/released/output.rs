@@ -1,9 +1,10 @@
-//! Verifies that `--output json` still prints every released field with the same type.
+//! Verifies that `--output json` still prints every released field with the same type, and that the reference
+//! names every field.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use highwater_harness::program;
+use highwater_harness::{assert_generated, markdown_table, program, updates_reference};
 use serde_json::Value;
 
 use crate::support::node::{BINARY, Node, started, stderr};
@@ -126,6 +127,36 @@ fn released_fields_are_printed_with_values_of_the_same_type() {
         }
     }
     assert_released_facts_hold("output.txt", &facts);
+    assert_documented(&facts);
+}
+
+/// Some fields appear only on a machine with a fault. The table is therefore not compared as a whole.
+fn assert_documented(facts: &BTreeSet<String>) {
+    let mut fields: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
+    for (command, path) in facts.iter().filter_map(|fact| fact.split_once(" prints ")) {
+        let is_field = path.starts_with(['.', '[']) && !command.starts_with("`example");
+        // The keys of these objects are data.
+        let is_in_map =
+            [".configs.", ".definition.", ".limits.", ".counts."].iter().any(|map| path.contains(map));
+        if let Some((object, name)) = path.rsplit_once('.').filter(|_| is_field && !is_in_map) {
+            fields.entry((command, object)).or_default().insert(name);
+        }
+    }
+    if updates_reference() {
+        let rows = fields.iter().map(|(&(command, object), names)| {
+            let names: Vec<_> = names.iter().map(|name| format!("`{name}`")).collect();
+            [command.to_owned(), format!("`.{}`", object.trim_start_matches('.')), names.join(", ")]
+        });
+        return assert_generated(
+            "json-output.md",
+            "fields",
+            &markdown_table(["command", "object", "fields"], rows),
+        );
+    }
+    let page = include_str!("../../../../docs/reference/json-output.md");
+    let missing: Vec<_> =
+        fields.values().flatten().filter(|name| !page.contains(&format!("`{name}`"))).collect();
+    assert!(missing.is_empty(), "json-output.md lacks {missing:?}: run this test with UPDATE_REFERENCE=1");
 }
 
 /// Returns the names and types of the fields in a command's JSON output, regardless of the exit code.

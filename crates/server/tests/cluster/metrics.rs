@@ -208,22 +208,12 @@ async fn a_queue_shows_its_length_its_consumers_and_how_long_messages_wait() {
 #[tokio::test]
 async fn the_documented_metrics_match_a_running_node() {
     let page = Page::of(&TestNode::start().await).await;
-    let row =
-        |(name, (kind, meaning)): (&String, &(String, String))| format!("| `{name}` | {kind} | {meaning} |\n");
-    let shown: String = page.families.iter().map(row).collect();
-    let path = deploy("../docs/monitoring.md");
-    let document = std::fs::read_to_string(&path).expect("the page about monitoring");
-    let head = "| metric | type | meaning |\n| --- | --- | --- |\n";
-    let (before, written) = document.split_once(head).expect("the table's head");
-    if std::env::var_os("UPDATE_METRICS").is_some() {
-        std::fs::write(path, format!("{before}{head}{shown}")).expect("writable");
-        return;
-    }
-    assert!(
-        written == shown,
-        "docs/monitoring.md does not list what a node shows. Write the list anew:\n  \
-         UPDATE_METRICS=1 cargo test -p highwater-server --test server cluster::metrics::\n\n{shown}"
-    );
+    let rows = page
+        .families
+        .iter()
+        .map(|(name, (kind, meaning))| [format!("`{name}`"), kind.clone(), meaning.clone()]);
+    let table = highwater_harness::markdown_table(["metric", "type", "meaning"], rows);
+    highwater_harness::assert_generated("metrics.md", "metrics", &table);
 }
 
 /// Collects all expressions in the dashboard.

@@ -2,7 +2,7 @@
 //!
 //! Never does IO. The fields of these types are those of `--output json`, so their names must stay.
 
-#![expect(missing_docs, reason = "docs/cli-json.md describes the fields")]
+#![expect(missing_docs, reason = "docs/reference/json-output.md describes the fields")]
 
 mod backup;
 mod cluster_status;

@@ -5,7 +5,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata: {{- include "highwater.metadata" (list . "") | nindent 2 }}
 spec:
-  # Makes the label `job` highwater, as in docs/monitoring.md.
+  # Makes the label `job` highwater, as in docs/operate/monitoring.md.
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels: {{- include "highwater.selector" . | nindent 6 }}

@@ -91,7 +91,7 @@ def start_broker(stage: Stage, more: dict[str, object], listeners: str = "", for
 
 
 def mirror_settings(kafka: str, highwater: str) -> dict[str, object]:
-    """Returns the settings from the guide in docs/migrate.md, but with intervals of seconds instead of minutes."""
+    """Returns the settings from docs/switch/move-details.md, but with intervals of seconds instead of minutes."""
     return {
         "clusters": "kafka, highwater",
         "kafka.bootstrap.servers": kafka,

@@ -1,4 +1,4 @@
-"""Recognizes the rows of the table "Differences" in docs/rabbitmq.md that a sequence can reach.
+"""Recognizes the rows of the table "Differences" in docs/reference/rabbitmq.md that a sequence can reach.
 
 A rule sees symptoms, not causes. So none excuses a loss, unless Highwater has kept another message in its place.
 """

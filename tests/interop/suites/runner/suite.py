@@ -19,7 +19,7 @@ KAFKA_VERSION = "4.2.0"
 
 FAILS_ON_KAFKA = "fails on Apache Kafka 4 too"
 
-MANAGEMENT_PAGE = "docs/management-api.md"
+MANAGEMENT_PAGE = "tests/interop/suites/management-api.md"
 
 # The commands of an installation. Each has ended before the generator continues.
 Commands = Iterator[Sequence[object]]
@@ -38,7 +38,7 @@ class Suite:
     # Jobs that are not started.
     left_out: Mapping[str, str] = field(default_factory=dict)
     # The page that shows the results.
-    page: str = "docs/kafka.md"
+    page: str = "tests/interop/README.md"
 
 
 @dataclass(frozen=True)

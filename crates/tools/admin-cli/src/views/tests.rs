@@ -133,7 +133,7 @@ fn names(value: &Value, found: &mut std::collections::BTreeSet<String>) {
 
 #[test]
 fn every_json_field_is_documented() {
-    let document = include_str!("../../../../../docs/cli-json.md");
+    let document = include_str!("../../../../../docs/reference/json-output.md");
     let mut found = std::collections::BTreeSet::new();
     for view in ["status", "partition", "plan", "moves", "progress", "group", "queue", "reset"] {
         let path = format!("{}/src/views/scenarios/{view}.json", env!("CARGO_MANIFEST_DIR"));
@@ -141,5 +141,5 @@ fn every_json_field_is_documented() {
         names(&serde_json::from_str(&text).expect("JSON"), &mut found);
     }
     let missing: Vec<_> = found.into_iter().filter(|name| !document.contains(&format!("`{name}`"))).collect();
-    assert!(missing.is_empty(), "docs/cli-json.md does not say what {missing:?} are");
+    assert!(missing.is_empty(), "docs/reference/json-output.md does not say what {missing:?} are");
 }

@@ -12,7 +12,7 @@ use crate::args::OutputFormat;
 use crate::error::CliError;
 use crate::output::{Screen, Table, print_json, print_text, say};
 
-/// Document printed by `--output json`. See `docs/cli-json.md` for its fields.
+/// Document printed by `--output json`. See `docs/reference/json-output.md` for its fields.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     bench: &'static str,
