@@ -52,7 +52,9 @@ pub(crate) struct PrepareArgs {
     /// Number of pods [default: 3, or the number of the last call]
     #[arg(long, value_name = "N", requires = "kubernetes", conflicts_with_all = ["hosts", "renew", "admin"], value_parser = clap::value_parser!(u8).range(1..))]
     nodes: Option<u8>,
-    /// Address of each node for clients outside its network, in the order of the nodes. The address must reach the node's first port. Kafka clients use port 9094, or the given port plus 3, which must lead to the node's listen.kafka_external
+    /// Address of each node for clients outside its network, in the order of the nodes. The address must reach the
+    /// node's first port. Kafka clients use port 9094, or the given port plus 3, which must lead to the node's
+    /// listen.kafka_external
     #[arg(long, value_name = "HOST[:PORT],…", value_delimiter = ',', requires = "named", conflicts_with_all = ["renew", "admin"])]
     external: Vec<String>,
     /// Further names for the certificates of all nodes, such as that of a load balancer. Later calls keep them

@@ -20,7 +20,8 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Subcommand)]
 pub enum KafkaCommand {
-    /// Copy what is new in Kafka into the cluster's bucket, while Kafka's clients keep running. With --finish, create the topics
+    /// Copy what is new in Kafka into the cluster's bucket, while Kafka's clients keep running. With --finish, create
+    /// the topics
     Move(MoveArgs),
 }
 

@@ -43,7 +43,8 @@ pub(crate) struct CreateArgs {
     /// Deliver messages with a higher priority first. Priorities range from 0 to this number
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     max_priority: Option<u8>,
-    /// Deliver the messages of each key one at a time, in order. SOURCE supplies the key of a message without an explicit key: routing-key or header:NAME
+    /// Deliver the messages of each key one at a time, in order. SOURCE supplies the key of a message without an
+    /// explicit key: routing-key or header:NAME
     #[arg(long, value_name = "SOURCE", conflicts_with = "max_priority", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     order_by: Option<String>,
     /// Delete the queue if nobody uses it for this time (for example, 1d)
