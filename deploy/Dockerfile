@@ -6,12 +6,12 @@
 # This node has no logins, so publish its ports only where every client may do everything. docs/operate/containers.md has the
 # other ports, and a cluster with TLS.
 
-FROM rust:1.95.0-alpine AS build
+FROM rust:1.100.1-alpine AS build
 # The C compiler is for zstd.
 RUN apk add --no-cache build-base
 # This image has the toolchain version from rust-toolchain.toml, without the components that only developers
 # need.
-ENV RUSTUP_TOOLCHAIN=1.95.0
+ENV RUSTUP_TOOLCHAIN=1.100.1
 WORKDIR /src
 COPY . .
 # On Alpine, the binary is linked statically with musl. Symbols are kept for backtraces.

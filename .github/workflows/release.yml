@@ -34,6 +34,7 @@ jobs:
           # The upgrade tests build the released versions from the history.
           fetch-depth: 0
           persist-credentials: false
+      - uses: ./.github/actions/languages
       - run: rustup toolchain install
       # The faults of disks and networks need root.
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run --full
@@ -52,6 +53,7 @@ jobs:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           persist-credentials: false
+      - uses: ./.github/actions/languages
       - name: Check the version
         env:
           TAG: ${{ github.event_name == 'push' && github.ref_name || '' }}
@@ -78,7 +80,7 @@ jobs:
           HIGHWATER_DEPTH: quick
         run: |
           tests/e2e/run -k 'not spring and not kafkajs and not all_languages'
-          sudo --preserve-env=HIGHWATER_BINARY tests/deploy/containers/run
+          sudo --preserve-env=HIGHWATER_BINARY env "PATH=$PATH" tests/deploy/containers/run
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: packages-${{ matrix.architecture }}
@@ -105,6 +107,7 @@ jobs:
         run: |
           sudo apt-get update
           sudo apt-get install --yes buildah
+      - uses: ./.github/actions/languages
       - run: deploy/release chart
       - run: deploy/release clients
       - run: sudo --preserve-env=IMAGE deploy/release assemble

@@ -5,8 +5,6 @@
 `benches/report grpc` installs what it needs, and runs it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

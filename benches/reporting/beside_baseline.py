@@ -1,7 +1,5 @@
 """The main paths beside an earlier build. Without `--baseline`, a build meets itself, which shows the noise."""
 
-from __future__ import annotations
-
 import functools
 import json
 import time

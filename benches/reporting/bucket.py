@@ -1,7 +1,5 @@
 """Backup and tiered storage, with MinIO on this machine. Its CPU time is not counted."""
 
-from __future__ import annotations
-
 import functools
 import itertools
 import json

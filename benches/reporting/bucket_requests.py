@@ -1,7 +1,5 @@
 """The requests that one restore point costs. Stores charge most for uploads and listings."""
 
-from __future__ import annotations
-
 import shutil
 import uuid
 from collections.abc import Callable, Iterator

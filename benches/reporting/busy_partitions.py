@@ -1,7 +1,5 @@
 """Workloads with small batches for many partitions, in which the cost of one log entry decides."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from .latency_chart import PARTITIONS, PERCENTILES, SYSTEMS

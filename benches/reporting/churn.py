@@ -1,7 +1,5 @@
 """Whether a node levels off while topics, groups, queues, producers and connections come and go for half an hour."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator

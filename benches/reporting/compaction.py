@@ -1,7 +1,5 @@
 """Compaction on one node: its CPU time beside Kafka's cleaner, its effect on producers and restarts, and how it scales."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -1,7 +1,5 @@
 """A producer at a constant rate, or at full speed, and a group that reads along. Both keep running while a table takes its measurements."""
 
-from __future__ import annotations
-
 import json
 
 from .limited_disks import LIMITS, VALUE_BYTES, VALUES

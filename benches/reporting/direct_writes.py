@@ -3,8 +3,6 @@
 The other cluster is held at the level before them, or runs the baseline.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import time

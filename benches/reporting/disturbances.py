@@ -1,7 +1,5 @@
 """Whether the full rate on limited disks comes back after the events that a cluster has now and then."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor

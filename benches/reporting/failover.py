@@ -1,7 +1,5 @@
 """The time from killing a node until each partition that it led acknowledges a new record."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tables that show whether a cost grows with the number of things."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from statistics import median
 

@@ -1,7 +1,5 @@
 """Clients that ask for many records and never read them. They use plain sockets, because a library would go on reading."""
 
-from __future__ import annotations
-
 import socket
 import struct
 

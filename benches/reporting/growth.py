@@ -1,7 +1,5 @@
 """Whether work follows what has changed, and not what exists. Each row compares a small state with a large one."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

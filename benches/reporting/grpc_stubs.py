@@ -1,7 +1,5 @@
 """Python's generated gRPC stubs beside confluent-kafka and beside our package, on the same three nodes."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

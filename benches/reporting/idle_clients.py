@@ -1,7 +1,5 @@
 """What thousands of clients that wait at one node do to the messages of another queue, which pass through that node."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The memory and CPU time of idle partitions, when they are new and after many small batches."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Keyed topics: what it costs to load a key and to write on its condition, and what the index costs everything else."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

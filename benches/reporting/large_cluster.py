@@ -1,7 +1,5 @@
 """Nine nodes with 20,000 partitions go through a kill, a return and a rolling restart, under a light load that is counted."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 

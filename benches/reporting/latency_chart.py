@@ -1,7 +1,5 @@
 """Draws latency against load as an SVG."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The options that say how long the tables with a short form run."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

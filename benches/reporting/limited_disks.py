@@ -1,7 +1,5 @@
 """Three nodes as in a cloud: each has a slow disk of its own, and the others are a millisecond away."""
 
-from __future__ import annotations
-
 import functools
 import json
 import time

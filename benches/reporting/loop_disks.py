@@ -1,7 +1,5 @@
 """Disks whose speed can be limited: ext4 on loop devices, with their images in a tmpfs. No other device is ever limited."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

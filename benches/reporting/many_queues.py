@@ -1,7 +1,5 @@
 """Whether the time to import and to list a queue grows with the number of queues. Each has a binding and a policy."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

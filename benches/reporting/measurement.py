@@ -1,7 +1,5 @@
 """Loads clusters in turns, and formats Highwater's figures and their ratios to the other system's."""
 
-from __future__ import annotations
-
 import json
 import os
 import resource

@@ -1,7 +1,5 @@
 """A memory cgroup below that of this process, so all limits of this process still apply to its members."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """One of three nodes has 1 GiB, and gets every load that needs much memory at the same time."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

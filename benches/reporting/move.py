@@ -1,7 +1,5 @@
 """`highwater kafka move` beside MirrorMaker 2. In each turn, one of them copies a topic of Kafka to new nodes."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import shutil

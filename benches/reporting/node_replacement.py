@@ -1,7 +1,5 @@
 """What producers notice while an operator replaces a node with an empty one, which copies its partitions from the others."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

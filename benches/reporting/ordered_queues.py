@@ -1,7 +1,5 @@
 """What an order per key costs, and how plain queues compare with an earlier build and with RabbitMQ's quorum queues."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Rewrites the generated parts of docs/performance.md. The page's markers decide which tables it shows."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The run behind docs/performance.md: what was measured where, and the tables that are finished."""
 
-from __future__ import annotations
-
 import json
 import os
 import platform

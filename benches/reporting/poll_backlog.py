@@ -1,7 +1,5 @@
 """The nodes' CPU time for a backlog through `Poll`, beside a Kafka consumer. Both have default settings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from statistics import median
 

@@ -1,7 +1,5 @@
 """How many round trips between the nodes an acknowledgement takes. It needs one, because the client has no delay."""
 
-from __future__ import annotations
-
 import functools
 import json
 import socket

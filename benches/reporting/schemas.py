@@ -1,7 +1,5 @@
 """What checking records against their schema costs, and whether lookups slow down as the registry grows."""
 
-from __future__ import annotations
-
 import json
 import random
 import time

@@ -1,7 +1,5 @@
 """The share of a busy node's CPU time that the journal's thread takes. It limits how many cores the node can use."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Starts clusters of each system on 127.0.0.1. Apart from addresses and replicas, the systems have their default settings."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

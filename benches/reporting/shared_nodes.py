@@ -1,7 +1,5 @@
 """What one workload feels of another on the same nodes: a small topic beside a bulk producer, and a backlog's reader."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator, Sequence

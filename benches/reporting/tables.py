@@ -1,7 +1,5 @@
 """The workloads of the report. Each function yields the lines of its tables while it measures them."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

@@ -1,7 +1,5 @@
 """Tests how `report --write` rewrites its page. In benches, run `python3 -B -m unittest reporting.test_page`."""
 
-from __future__ import annotations
-
 import tempfile
 import unittest
 from dataclasses import replace

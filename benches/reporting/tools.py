@@ -1,7 +1,5 @@
 """Installs the other systems and the load generators outside the checkout, and runs commands."""
 
-from __future__ import annotations
-
 import functools
 import os
 import shutil

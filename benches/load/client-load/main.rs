@@ -12,6 +12,7 @@ use clap::{Parser, Subcommand};
 use highwater_client::{
     Client, ClientConfig, ClientError, PartitionIndex, Producer, ProducerConfig, ProducerRecord, Profile,
 };
+use highwater_test_features as _;
 use tokio::task::JoinSet;
 use tokio::time::interval;
 

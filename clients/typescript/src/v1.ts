@@ -84,13 +84,13 @@ export type Quota = Message<"highwater.v1.Quota"> & {
     value: string;
     case: "clientId";
   } | { case: undefined; value?: undefined };
-  produceBytesPerSecond?: bigint;
-  consumeBytesPerSecond?: bigint;
+  produceBytesPerSecond?: bigint | undefined;
+  consumeBytesPerSecond?: bigint | undefined;
 };
 export const QuotaSchema: GenMessage<Quota> = /*@__PURE__*/
   messageDesc(file_v1, 13);
 export type SetQuotaRequest = Message<"highwater.v1.SetQuotaRequest"> & {
-  quota?: Quota;
+  quota?: Quota | undefined;
 };
 export const SetQuotaRequestSchema: GenMessage<SetQuotaRequest> = /*@__PURE__*/
   messageDesc(file_v1, 14);
@@ -211,11 +211,11 @@ export const TopicDescriptionSchema: GenMessage<TopicDescription> = /*@__PURE__*
   messageDesc(file_v1, 30);
 export type PartitionDescription = Message<"highwater.v1.PartitionDescription"> & {
   partition: number;
-  leaderNodeId?: bigint;
+  leaderNodeId?: bigint | undefined;
   leaderEpoch: bigint;
   replicaNodeIds: bigint[];
-  offsets?: PartitionOffsets;
-  error?: ErrorDetail;
+  offsets?: PartitionOffsets | undefined;
+  error?: ErrorDetail | undefined;
   replicas: ReplicaDescription[];
   leavingNodeIds: bigint[];
 };
@@ -227,10 +227,10 @@ export type ReplicaDescription = Message<"highwater.v1.ReplicaDescription"> & {
   isLeader: boolean;
   isInSync: boolean;
   isReachable: boolean;
-  lagEntries?: bigint;
-  lagBytes?: bigint;
-  highWatermark?: bigint;
-  lastSeenMs?: bigint;
+  lagEntries?: bigint | undefined;
+  lagBytes?: bigint | undefined;
+  highWatermark?: bigint | undefined;
+  lastSeenMs?: bigint | undefined;
   quarantineReason: string;
   quarantinedRanges: OffsetRange[];
   isLeaving: boolean;
@@ -330,14 +330,14 @@ export const DeleteRecordsResultSchema: GenMessage<DeleteRecordsResult> = /*@__P
 export type EraseKeyRequest = Message<"highwater.v1.EraseKeyRequest"> & {
   topic: string;
   topicId: string;
-  key?: Uint8Array;
-  expectedOffset?: bigint;
+  key?: Uint8Array | undefined;
+  expectedOffset?: bigint | undefined;
 };
 export const EraseKeyRequestSchema: GenMessage<EraseKeyRequest> = /*@__PURE__*/
   messageDesc(file_v1, 46);
 export type EraseKeyResponse = Message<"highwater.v1.EraseKeyResponse"> & {
   partition: number;
-  offset?: bigint;
+  offset?: bigint | undefined;
   hadRecords: boolean;
 };
 export const EraseKeyResponseSchema: GenMessage<EraseKeyResponse> = /*@__PURE__*/
@@ -363,7 +363,7 @@ export const DescribeCompactionRequestSchema: GenMessage<DescribeCompactionReque
   messageDesc(file_v1, 50);
 export type DescribeCompactionResponse = Message<"highwater.v1.DescribeCompactionResponse"> & {
   dirtyBytes: bigint;
-  reclaimableBytes?: bigint;
+  reclaimableBytes?: bigint | undefined;
   replicas: ReplicaCompaction[];
 };
 export const DescribeCompactionResponseSchema: GenMessage<DescribeCompactionResponse> = /*@__PURE__*/
@@ -387,7 +387,7 @@ export const DescribeClusterRequestSchema: GenMessage<DescribeClusterRequest> = 
 export type DescribeClusterResponse = Message<"highwater.v1.DescribeClusterResponse"> & {
   clusterId: string;
   nodes: NodeDescription[];
-  controllerNodeId?: bigint;
+  controllerNodeId?: bigint | undefined;
   metadataVersion: bigint;
   answeringNodeId: bigint;
   serverVersion: string;
@@ -418,21 +418,21 @@ export type GetClusterStatusResponse = Message<"highwater.v1.GetClusterStatusRes
   clusterId: string;
   featureLevel: number;
   isHealthy: boolean;
-  controllerNodeId?: bigint;
+  controllerNodeId?: bigint | undefined;
   metadataVoterIds: bigint[];
   metadataVersion: bigint;
   answeringNodeId: bigint;
   nodes: NodeStatus[];
   topics: number;
   partitions: number;
-  unavailable?: PartitionProblems;
-  underReplicated?: PartitionProblems;
-  quarantined?: PartitionProblems;
+  unavailable?: PartitionProblems | undefined;
+  underReplicated?: PartitionProblems | undefined;
+  quarantined?: PartitionProblems | undefined;
   reassignments: number;
   awaitedNodeIds: bigint[];
   joiningNodeIds: bigint[];
-  balancing?: Balancing;
-  backup?: BackupStatus;
+  balancing?: Balancing | undefined;
+  backup?: BackupStatus | undefined;
   clusterName: string;
 };
 export const GetClusterStatusResponseSchema: GenMessage<GetClusterStatusResponse> = /*@__PURE__*/
@@ -455,7 +455,7 @@ export type PartitionProblem = Message<"highwater.v1.PartitionProblem"> & {
   topic: string;
   topicId: string;
   partition: number;
-  leaderNodeId?: bigint;
+  leaderNodeId?: bigint | undefined;
   nodeIds: bigint[];
   reason: string;
   isLost: boolean;
@@ -471,15 +471,15 @@ export type NodeStatus = Message<"highwater.v1.NodeStatus"> & {
   peerAddress: string;
   rack: string;
   mode: NodeMode;
-  modeSinceMs?: bigint;
+  modeSinceMs?: bigint | undefined;
   featureLevelSupported: number;
   metadataRole: MetadataRole;
   replicas: number;
   preferredLeaders: number;
   isReachable: boolean;
-  lastSeenMs?: bigint;
-  report?: NodeReport;
-  error?: ErrorDetail;
+  lastSeenMs?: bigint | undefined;
+  report?: NodeReport | undefined;
+  error?: ErrorDetail | undefined;
   kafkaAddress: string;
   isVacated: boolean;
   onlyReplicas: number;
@@ -499,7 +499,7 @@ export type NodeReport = Message<"highwater.v1.NodeReport"> & {
   replicas: number;
   quarantined: number;
   readOnlyReason: string;
-  certificateValidForMs?: bigint;
+  certificateValidForMs?: bigint | undefined;
   plainConnections: number;
   faults: NodeFault[];
   setAsideBytes: bigint;
@@ -529,10 +529,10 @@ export type DescribeNodeRequest = Message<"highwater.v1.DescribeNodeRequest"> & 
 export const DescribeNodeRequestSchema: GenMessage<DescribeNodeRequest> = /*@__PURE__*/
   messageDesc(file_v1, 66);
 export type DescribeNodeResponse = Message<"highwater.v1.DescribeNodeResponse"> & {
-  node?: NodeStatus;
-  progress?: NodeProgress;
+  node?: NodeStatus | undefined;
+  progress?: NodeProgress | undefined;
   metadataVersion: bigint;
-  stopCheck?: StopCheck;
+  stopCheck?: StopCheck | undefined;
 };
 export const DescribeNodeResponseSchema: GenMessage<DescribeNodeResponse> = /*@__PURE__*/
   messageDesc(file_v1, 67);
@@ -605,7 +605,7 @@ export type RecoverPartitionRequest = Message<"highwater.v1.RecoverPartitionRequ
   topic: string;
   topicId: string;
   partition: number;
-  acceptedEndOffset?: bigint;
+  acceptedEndOffset?: bigint | undefined;
 };
 export const RecoverPartitionRequestSchema: GenMessage<RecoverPartitionRequest> = /*@__PURE__*/
   messageDesc(file_v1, 77);
@@ -667,7 +667,7 @@ export type PartitionAssignment = Message<"highwater.v1.PartitionAssignment"> & 
 export const PartitionAssignmentSchema: GenMessage<PartitionAssignment> = /*@__PURE__*/
   messageDesc(file_v1, 84);
 export type PlanReassignmentResponse = Message<"highwater.v1.PlanReassignmentResponse"> & {
-  plan?: ReassignmentPlan;
+  plan?: ReassignmentPlan | undefined;
   stuck: StuckPartition[];
   replicasMoved: number;
   leadersMoved: number;
@@ -694,7 +694,7 @@ export type PartitionMove = Message<"highwater.v1.PartitionMove"> & {
 export const PartitionMoveSchema: GenMessage<PartitionMove> = /*@__PURE__*/
   messageDesc(file_v1, 87);
 export type ApplyReassignmentRequest = Message<"highwater.v1.ApplyReassignmentRequest"> & {
-  plan?: ReassignmentPlan;
+  plan?: ReassignmentPlan | undefined;
   validateOnly: boolean;
 };
 export const ApplyReassignmentRequestSchema: GenMessage<ApplyReassignmentRequest> = /*@__PURE__*/
@@ -723,7 +723,7 @@ export type Reassignment = Message<"highwater.v1.Reassignment"> & {
   previousNodeIds: bigint[];
   leavingNodeIds: bigint[];
   startedAtMs: bigint;
-  leaderNodeId?: bigint;
+  leaderNodeId?: bigint | undefined;
   replicas: ReplicaDescription[];
   sizeBytes: bigint;
   waitsFor: string;
@@ -798,7 +798,7 @@ export const PrepareStopRequestSchema: GenMessage<PrepareStopRequest> = /*@__PUR
   messageDesc(file_v1, 103);
 export type PrepareStopResponse = Message<"highwater.v1.PrepareStopResponse"> & {
   nodeId: bigint;
-  stopCheck?: StopCheck;
+  stopCheck?: StopCheck | undefined;
   isClusterStopping: boolean;
   leadersLeft: number;
 };
@@ -856,14 +856,14 @@ export const RestorePointSchema: GenMessage<RestorePoint> = /*@__PURE__*/
   messageDesc(file_v1, 113);
 export type RestorePointChoice = Message<"highwater.v1.RestorePointChoice"> & {
   clusterId: string;
-  number?: bigint;
-  untilMs?: bigint;
+  number?: bigint | undefined;
+  untilMs?: bigint | undefined;
   allowIncomplete: boolean;
 };
 export const RestorePointChoiceSchema: GenMessage<RestorePointChoice> = /*@__PURE__*/
   messageDesc(file_v1, 114);
 export type CreateRestorePointRequest = Message<"highwater.v1.CreateRestorePointRequest"> & {
-  sinceMs?: bigint;
+  sinceMs?: bigint | undefined;
   isFull: boolean;
   takesOver: boolean;
 };
@@ -871,8 +871,8 @@ export const CreateRestorePointRequestSchema: GenMessage<CreateRestorePointReque
   messageDesc(file_v1, 115);
 export type CreateRestorePointResponse = Message<"highwater.v1.CreateRestorePointResponse"> & {
   sinceMs: bigint;
-  point?: RestorePoint;
-  status?: BackupStatus;
+  point?: RestorePoint | undefined;
+  status?: BackupStatus | undefined;
 };
 export const CreateRestorePointResponseSchema: GenMessage<CreateRestorePointResponse> = /*@__PURE__*/
   messageDesc(file_v1, 116);
@@ -887,13 +887,13 @@ export type ListRestorePointsResponse = Message<"highwater.v1.ListRestorePointsR
 export const ListRestorePointsResponseSchema: GenMessage<ListRestorePointsResponse> = /*@__PURE__*/
   messageDesc(file_v1, 118);
 export type VerifyRestorePointRequest = Message<"highwater.v1.VerifyRestorePointRequest"> & {
-  choice?: RestorePointChoice;
+  choice?: RestorePointChoice | undefined;
   checkedObjects: bigint;
 };
 export const VerifyRestorePointRequestSchema: GenMessage<VerifyRestorePointRequest> = /*@__PURE__*/
   messageDesc(file_v1, 119);
 export type VerifyRestorePointResponse = Message<"highwater.v1.VerifyRestorePointResponse"> & {
-  point?: RestorePoint;
+  point?: RestorePoint | undefined;
   objects: bigint;
   sizeBytes: bigint;
   checkedObjects: bigint;
@@ -902,48 +902,48 @@ export type VerifyRestorePointResponse = Message<"highwater.v1.VerifyRestorePoin
 export const VerifyRestorePointResponseSchema: GenMessage<VerifyRestorePointResponse> = /*@__PURE__*/
   messageDesc(file_v1, 120);
 export type RestoreClusterRequest = Message<"highwater.v1.RestoreClusterRequest"> & {
-  choice?: RestorePointChoice;
+  choice?: RestorePointChoice | undefined;
   validateOnly: boolean;
 };
 export const RestoreClusterRequestSchema: GenMessage<RestoreClusterRequest> = /*@__PURE__*/
   messageDesc(file_v1, 121);
 export type RestoreClusterResponse = Message<"highwater.v1.RestoreClusterResponse"> & {
-  restore?: Restore;
+  restore?: Restore | undefined;
 };
 export const RestoreClusterResponseSchema: GenMessage<RestoreClusterResponse> = /*@__PURE__*/
   messageDesc(file_v1, 122);
 export type RestoreTopicRequest = Message<"highwater.v1.RestoreTopicRequest"> & {
   topic: string;
-  choice?: RestorePointChoice;
+  choice?: RestorePointChoice | undefined;
   newName: string;
   configs: { [key: string]: string };
 };
 export const RestoreTopicRequestSchema: GenMessage<RestoreTopicRequest> = /*@__PURE__*/
   messageDesc(file_v1, 123);
 export type RestoreTopicResponse = Message<"highwater.v1.RestoreTopicResponse"> & {
-  restore?: Restore;
+  restore?: Restore | undefined;
 };
 export const RestoreTopicResponseSchema: GenMessage<RestoreTopicResponse> = /*@__PURE__*/
   messageDesc(file_v1, 124);
 export type Restore = Message<"highwater.v1.Restore"> & {
-  point?: RestorePoint;
+  point?: RestorePoint | undefined;
   topics: bigint;
   queues: bigint;
   users: bigint;
   sizeBytes: bigint;
   stalePartitions: bigint;
   pendingPartitions: bigint;
-  metadataVersion?: bigint;
+  metadataVersion?: bigint | undefined;
   isConsistent: boolean;
-  lastConsistentPoint?: RestorePoint;
+  lastConsistentPoint?: RestorePoint | undefined;
 };
 export const RestoreSchema: GenMessage<Restore> = /*@__PURE__*/
   messageDesc(file_v1, 125);
 export type BackupStatus = Message<"highwater.v1.BackupStatus"> & {
   bucket: string;
-  intervalMs?: bigint;
-  newest?: RestorePoint;
-  ageMs?: bigint;
+  intervalMs?: bigint | undefined;
+  newest?: RestorePoint | undefined;
+  ageMs?: bigint | undefined;
   stalePartitions: number;
   backlogBytes: bigint;
   coldBytes: bigint;
@@ -953,8 +953,8 @@ export type BackupStatus = Message<"highwater.v1.BackupStatus"> & {
   needsSource: boolean;
   returningBytes: bigint;
   returningReplicas: number;
-  standbyIntervalMs?: bigint;
-  standbyAgeMs?: bigint;
+  standbyIntervalMs?: bigint | undefined;
+  standbyAgeMs?: bigint | undefined;
   deletedTopicsWithSource: string[];
 };
 export const BackupStatusSchema: GenMessage<BackupStatus> = /*@__PURE__*/
@@ -964,9 +964,9 @@ export type ErrorDetail = Message<"highwater.v1.ErrorDetail"> & {
   message: string;
   retriable: boolean;
   topic: string;
-  partition?: number;
+  partition?: number | undefined;
   metadataVersion: bigint;
-  leader?: LeaderHint;
+  leader?: LeaderHint | undefined;
 };
 export const ErrorDetailSchema: GenMessage<ErrorDetail> = /*@__PURE__*/
   messageDesc(file_v1, 127);
@@ -997,15 +997,15 @@ export type JoinGroupRequest = Message<"highwater.v1.JoinGroupRequest"> & {
 export const JoinGroupRequestSchema: GenMessage<JoinGroupRequest> = /*@__PURE__*/
   messageDesc(file_v1, 130);
 export type JoinGroupResponse = Message<"highwater.v1.JoinGroupResponse"> & {
-  membership?: GroupMembership;
-  coordinator?: LeaderHint;
+  membership?: GroupMembership | undefined;
+  coordinator?: LeaderHint | undefined;
 };
 export const JoinGroupResponseSchema: GenMessage<JoinGroupResponse> = /*@__PURE__*/
   messageDesc(file_v1, 131);
 export type GroupMembership = Message<"highwater.v1.GroupMembership"> & {
   memberEpoch: number;
   revision: number;
-  assignment?: GroupAssignment;
+  assignment?: GroupAssignment | undefined;
   isToGiveUp: boolean;
   heartbeatIntervalMs: number;
   sessionTimeoutMs: number;
@@ -1023,15 +1023,15 @@ export type HeartbeatRequest = Message<"highwater.v1.HeartbeatRequest"> & {
   instanceId: string;
   memberEpoch: number;
   revision: number;
-  owned?: GroupAssignment;
+  owned?: GroupAssignment | undefined;
   topics: string[];
   maxWaitMs: number;
 };
 export const HeartbeatRequestSchema: GenMessage<HeartbeatRequest> = /*@__PURE__*/
   messageDesc(file_v1, 134);
 export type HeartbeatResponse = Message<"highwater.v1.HeartbeatResponse"> & {
-  membership?: GroupMembership;
-  coordinator?: LeaderHint;
+  membership?: GroupMembership | undefined;
+  coordinator?: LeaderHint | undefined;
 };
 export const HeartbeatResponseSchema: GenMessage<HeartbeatResponse> = /*@__PURE__*/
   messageDesc(file_v1, 135);
@@ -1051,7 +1051,7 @@ export type CommitOffsetsRequest = Message<"highwater.v1.CommitOffsetsRequest"> 
   memberId: string;
   memberEpoch: number;
   offsets: OffsetCommit[];
-  transaction?: TransactionHandle;
+  transaction?: TransactionHandle | undefined;
 };
 export const CommitOffsetsRequestSchema: GenMessage<CommitOffsetsRequest> = /*@__PURE__*/
   messageDesc(file_v1, 138);
@@ -1060,7 +1060,7 @@ export type OffsetCommit = Message<"highwater.v1.OffsetCommit"> & {
   topicId: string;
   partition: number;
   offset: bigint;
-  leaderEpoch?: bigint;
+  leaderEpoch?: bigint | undefined;
   metadata: string;
   mayRewind: boolean;
 };
@@ -1073,7 +1073,7 @@ export const CommitOffsetsResponseSchema: GenMessage<CommitOffsetsResponse> = /*
   messageDesc(file_v1, 140);
 export type CommitStreamRequest = Message<"highwater.v1.CommitStreamRequest"> & {
   correlationId: bigint;
-  request?: CommitOffsetsRequest;
+  request?: CommitOffsetsRequest | undefined;
 };
 export const CommitStreamRequestSchema: GenMessage<CommitStreamRequest> = /*@__PURE__*/
   messageDesc(file_v1, 141);
@@ -1092,7 +1092,7 @@ export const CommitStreamResponseSchema: GenMessage<CommitStreamResponse> = /*@_
 export type GroupOffsetResult = Message<"highwater.v1.GroupOffsetResult"> & {
   topic: string;
   partition: number;
-  error?: ErrorDetail;
+  error?: ErrorDetail | undefined;
 };
 export const GroupOffsetResultSchema: GenMessage<GroupOffsetResult> = /*@__PURE__*/
   messageDesc(file_v1, 143);
@@ -1111,11 +1111,11 @@ export type CommittedOffset = Message<"highwater.v1.CommittedOffset"> & {
   topic: string;
   topicId: string;
   partition: number;
-  offset?: bigint;
-  leaderEpoch?: bigint;
+  offset?: bigint | undefined;
+  leaderEpoch?: bigint | undefined;
   metadata: string;
-  committedAtMs?: bigint;
-  error?: ErrorDetail;
+  committedAtMs?: bigint | undefined;
+  error?: ErrorDetail | undefined;
 };
 export const CommittedOffsetSchema: GenMessage<CommittedOffset> = /*@__PURE__*/
   messageDesc(file_v1, 146);
@@ -1170,7 +1170,7 @@ export type GroupSummary = Message<"highwater.v1.GroupSummary"> & {
   members: number;
   coordinatorNodeId: bigint;
   protocol: GroupProtocol;
-  stall?: GroupStall;
+  stall?: GroupStall | undefined;
 };
 export const GroupSummarySchema: GenMessage<GroupSummary> = /*@__PURE__*/
   messageDesc(file_v1, 154);
@@ -1206,9 +1206,9 @@ export type GroupMember = Message<"highwater.v1.GroupMember"> & {
   clientHost: string;
   memberEpoch: number;
   topics: string[];
-  assignment?: GroupAssignment;
-  givingUp?: GroupAssignment;
-  target?: GroupAssignment;
+  assignment?: GroupAssignment | undefined;
+  givingUp?: GroupAssignment | undefined;
+  target?: GroupAssignment | undefined;
   isAway: boolean;
   usesTransactions: boolean;
 };
@@ -1219,14 +1219,14 @@ export type GroupPartition = Message<"highwater.v1.GroupPartition"> & {
   topicId: string;
   partition: number;
   memberId: string;
-  committedOffset?: bigint;
-  committedAtMs?: bigint;
+  committedOffset?: bigint | undefined;
+  committedAtMs?: bigint | undefined;
   metadata: string;
-  logStartOffset?: bigint;
-  highWatermark?: bigint;
-  lag?: bigint;
-  error?: ErrorDetail;
-  stall?: GroupStall;
+  logStartOffset?: bigint | undefined;
+  highWatermark?: bigint | undefined;
+  lag?: bigint | undefined;
+  error?: ErrorDetail | undefined;
+  stall?: GroupStall | undefined;
 };
 export const GroupPartitionSchema: GenMessage<GroupPartition> = /*@__PURE__*/
   messageDesc(file_v1, 159);
@@ -1274,7 +1274,7 @@ export type GroupSessionStart = Message<"highwater.v1.GroupSessionStart"> & {
   clientId: string;
   assignor: GroupAssignor;
   rebalanceTimeoutMs: number;
-  position?: StartPosition;
+  position?: StartPosition | undefined;
   creditBytes: bigint;
   maxPushBytes: number;
   format: RecordFormat;
@@ -1347,7 +1347,7 @@ export type GroupSessionPush = Message<"highwater.v1.GroupSessionPush"> & {
   topic: string;
   topicId: string;
   partition: number;
-  data?: RecordData;
+  data?: RecordData | undefined;
   chargedBytes: bigint;
   lag: bigint;
   lostRecords: bigint;
@@ -1379,15 +1379,15 @@ export const ProduceRequestSchema: GenMessage<ProduceRequest> = /*@__PURE__*/
 export type ProduceResponse = Message<"highwater.v1.ProduceResponse"> & {
   baseOffset: bigint;
   lastOffset: bigint;
-  logAppendTimeMs?: bigint;
+  logAppendTimeMs?: bigint | undefined;
   logStartOffset: bigint;
-  leader?: LeaderHint;
+  leader?: LeaderHint | undefined;
 };
 export const ProduceResponseSchema: GenMessage<ProduceResponse> = /*@__PURE__*/
   messageDesc(file_v1, 176);
 export type ProduceStreamRequest = Message<"highwater.v1.ProduceStreamRequest"> & {
   correlationId: bigint;
-  request?: ProduceRequest;
+  request?: ProduceRequest | undefined;
 };
 export const ProduceStreamRequestSchema: GenMessage<ProduceStreamRequest> = /*@__PURE__*/
   messageDesc(file_v1, 177);
@@ -1456,18 +1456,18 @@ export type SubscribeStart = Message<"highwater.v1.SubscribeStart"> & {
   topic: string;
   topicId: string;
   partitions: SubscribePartition[];
-  position?: StartPosition;
+  position?: StartPosition | undefined;
   creditBytes: bigint;
   maxPushBytes: number;
   format: RecordFormat;
   maxMessageBytes: number;
-  followsLeaders?: boolean;
+  followsLeaders?: boolean | undefined;
 };
 export const SubscribeStartSchema: GenMessage<SubscribeStart> = /*@__PURE__*/
   messageDesc(file_v1, 184);
 export type SubscribePartition = Message<"highwater.v1.SubscribePartition"> & {
   partition: number;
-  position?: StartPosition;
+  position?: StartPosition | undefined;
 };
 export const SubscribePartitionSchema: GenMessage<SubscribePartition> = /*@__PURE__*/
   messageDesc(file_v1, 185);
@@ -1504,7 +1504,7 @@ export const SubscribeResponseSchema: GenMessage<SubscribeResponse> = /*@__PURE_
 export type SubscribePush = Message<"highwater.v1.SubscribePush"> & {
   partition: number;
   topicId: string;
-  data?: RecordData;
+  data?: RecordData | undefined;
   chargedBytes: bigint;
   warnings: StreamWarning[];
 };
@@ -1514,7 +1514,7 @@ export type StreamWarning = Message<"highwater.v1.StreamWarning"> & {
   code: string;
   message: string;
   topic: string;
-  partition?: number;
+  partition?: number | undefined;
   offset: bigint;
   nextOffset: bigint;
   sizeBytes: bigint;
@@ -1562,11 +1562,11 @@ export type OffsetResult = Message<"highwater.v1.OffsetResult"> & {
 export const OffsetResultSchema: GenMessage<OffsetResult> = /*@__PURE__*/
   messageDesc(file_v1, 194);
 export type FoundOffset = Message<"highwater.v1.FoundOffset"> & {
-  offset?: bigint;
-  timestampMs?: bigint;
-  leaderEpoch?: bigint;
-  recordsEnd?: bigint;
-  highWatermark?: bigint;
+  offset?: bigint | undefined;
+  timestampMs?: bigint | undefined;
+  leaderEpoch?: bigint | undefined;
+  recordsEnd?: bigint | undefined;
+  highWatermark?: bigint | undefined;
 };
 export const FoundOffsetSchema: GenMessage<FoundOffset> = /*@__PURE__*/
   messageDesc(file_v1, 195);
@@ -1692,13 +1692,13 @@ export const MultiplexResponseSchema: GenMessage<MultiplexResponse> = /*@__PURE_
 export type CreateQueueRequest = Message<"highwater.v1.CreateQueueRequest"> & {
   name: string;
   deadLetterQueue: string;
-  deliveryLimit?: number;
-  messageTtlMs?: bigint;
-  maxMessages?: bigint;
-  maxBytes?: bigint;
+  deliveryLimit?: number | undefined;
+  messageTtlMs?: bigint | undefined;
+  maxMessages?: bigint | undefined;
+  maxBytes?: bigint | undefined;
   overflow: QueueOverflow;
-  maxPriority?: number;
-  expiresMs?: bigint;
+  maxPriority?: number | undefined;
+  expiresMs?: bigint | undefined;
   virtualHost: string;
   orderBy: string;
 };
@@ -1713,11 +1713,11 @@ export const CreateQueueResponseSchema: GenMessage<CreateQueueResponse> = /*@__P
   messageDesc(file_v1, 212);
 export type AlterQueueRequest = Message<"highwater.v1.AlterQueueRequest"> & {
   name: string;
-  deadLetterQueue?: string;
-  deliveryLimit?: number;
-  messageTtlMs?: bigint;
-  maxMessages?: bigint;
-  maxBytes?: bigint;
+  deadLetterQueue?: string | undefined;
+  deliveryLimit?: number | undefined;
+  messageTtlMs?: bigint | undefined;
+  maxMessages?: bigint | undefined;
+  maxBytes?: bigint | undefined;
   overflow: QueueOverflow;
   removeLimits: QueueLimit[];
   virtualHost: string;
@@ -1761,26 +1761,26 @@ export type Queue = Message<"highwater.v1.Queue"> & {
   waiting: bigint;
   held: bigint;
   consumers: number;
-  oldestMs?: bigint;
+  oldestMs?: bigint | undefined;
   deadLetterQueues: string[];
-  deadLetterExchange?: string;
-  deliveryLimit?: number;
-  messageTtlMs?: bigint;
+  deadLetterExchange?: string | undefined;
+  deliveryLimit?: number | undefined;
+  messageTtlMs?: bigint | undefined;
   isExclusive: boolean;
-  error?: ErrorDetail;
-  maxMessages?: bigint;
-  maxBytes?: bigint;
+  error?: ErrorDetail | undefined;
+  maxMessages?: bigint | undefined;
+  maxBytes?: bigint | undefined;
   overflow: QueueOverflow;
-  maxPriority?: number;
-  expiresMs?: bigint;
+  maxPriority?: number | undefined;
+  expiresMs?: bigint | undefined;
   policy: string;
   blocked: bigint;
   virtualHost: string;
   orderBy: string;
   queueType: QueueType;
-  maxAgeMs?: bigint;
-  consumerTimeoutMs?: bigint;
-  sourcePartition?: number;
+  maxAgeMs?: bigint | undefined;
+  consumerTimeoutMs?: bigint | undefined;
+  sourcePartition?: number | undefined;
 };
 export const QueueSchema: GenMessage<Queue> = /*@__PURE__*/
   messageDesc(file_v1, 219);
@@ -1792,12 +1792,12 @@ export type DescribeQueueRequest = Message<"highwater.v1.DescribeQueueRequest"> 
 export const DescribeQueueRequestSchema: GenMessage<DescribeQueueRequest> = /*@__PURE__*/
   messageDesc(file_v1, 220);
 export type DescribeQueueResponse = Message<"highwater.v1.DescribeQueueResponse"> & {
-  queue?: Queue;
+  queue?: Queue | undefined;
   consumers: QueueConsumer[];
   held: HeldQueueMessage[];
   returned: ReturnedQueueMessage[];
   deadLetters: DeadLetter[];
-  crowdingKey?: CrowdingKey;
+  crowdingKey?: CrowdingKey | undefined;
   actions: string[];
 };
 export const DescribeQueueResponseSchema: GenMessage<DescribeQueueResponse> = /*@__PURE__*/
@@ -1821,7 +1821,7 @@ export type HeldQueueMessage = Message<"highwater.v1.HeldQueueMessage"> & {
   offset: bigint;
   consumerId: string;
   client: string;
-  sinceMs?: bigint;
+  sinceMs?: bigint | undefined;
   returns: number;
 };
 export const HeldQueueMessageSchema: GenMessage<HeldQueueMessage> = /*@__PURE__*/
@@ -1848,7 +1848,7 @@ export type NewQueueMessage = Message<"highwater.v1.NewQueueMessage"> & {
   body: Uint8Array;
   headers: Header[];
   priority: number;
-  ttlMs?: bigint;
+  ttlMs?: bigint | undefined;
   replyTo: string;
   correlationId: string;
   key: string;
@@ -1876,7 +1876,7 @@ export type PutMessagesRequest = Message<"highwater.v1.PutMessagesRequest"> & {
 export const PutMessagesRequestSchema: GenMessage<PutMessagesRequest> = /*@__PURE__*/
   messageDesc(file_v1, 230);
 export type PutMessagesResponse = Message<"highwater.v1.PutMessagesResponse"> & {
-  token?: bigint;
+  token?: bigint | undefined;
 };
 export const PutMessagesResponseSchema: GenMessage<PutMessagesResponse> = /*@__PURE__*/
   messageDesc(file_v1, 231);
@@ -1958,7 +1958,7 @@ export type TakenMessage = Message<"highwater.v1.TakenMessage"> & {
   deliveryId: bigint;
   body: Uint8Array;
   headers: Header[];
-  timestampMs?: bigint;
+  timestampMs?: bigint | undefined;
   offset: bigint;
   returns: number;
   isRedelivered: boolean;
@@ -2028,14 +2028,14 @@ export const ReceiveRepliesRequestSchema: GenMessage<ReceiveRepliesRequest> = /*
   messageDesc(file_v1, 250);
 export type ReceiveRepliesResponse = Message<"highwater.v1.ReceiveRepliesResponse"> & {
   address: string;
-  reply?: DirectReply;
+  reply?: DirectReply | undefined;
 };
 export const ReceiveRepliesResponseSchema: GenMessage<ReceiveRepliesResponse> = /*@__PURE__*/
   messageDesc(file_v1, 251);
 export type DirectReply = Message<"highwater.v1.DirectReply"> & {
   body: Uint8Array;
   headers: Header[];
-  error?: ErrorDetail;
+  error?: ErrorDetail | undefined;
 };
 export const DirectReplySchema: GenMessage<DirectReply> = /*@__PURE__*/
   messageDesc(file_v1, 252);
@@ -2044,10 +2044,10 @@ export type QueuePolicy = Message<"highwater.v1.QueuePolicy"> & {
   queues: string;
   priority: number;
   deadLetterQueue: string;
-  deliveryLimit?: number;
-  messageTtlMs?: bigint;
-  maxMessages?: bigint;
-  maxBytes?: bigint;
+  deliveryLimit?: number | undefined;
+  messageTtlMs?: bigint | undefined;
+  maxMessages?: bigint | undefined;
+  maxBytes?: bigint | undefined;
   overflow: QueueOverflow;
   virtualHost: string;
   isRabbitmqPolicy: boolean;
@@ -2055,7 +2055,7 @@ export type QueuePolicy = Message<"highwater.v1.QueuePolicy"> & {
 export const QueuePolicySchema: GenMessage<QueuePolicy> = /*@__PURE__*/
   messageDesc(file_v1, 253);
 export type SetPolicyRequest = Message<"highwater.v1.SetPolicyRequest"> & {
-  policy?: QueuePolicy;
+  policy?: QueuePolicy | undefined;
 };
 export const SetPolicyRequestSchema: GenMessage<SetPolicyRequest> = /*@__PURE__*/
   messageDesc(file_v1, 254);
@@ -2094,17 +2094,17 @@ export const BrowseQueueRequestSchema: GenMessage<BrowseQueueRequest> = /*@__PUR
   messageDesc(file_v1, 260);
 export type BrowseQueueResponse = Message<"highwater.v1.BrowseQueueResponse"> & {
   messages: BrowsedMessage[];
-  nextOffset?: bigint;
+  nextOffset?: bigint | undefined;
 };
 export const BrowseQueueResponseSchema: GenMessage<BrowseQueueResponse> = /*@__PURE__*/
   messageDesc(file_v1, 261);
 export type BrowsedMessage = Message<"highwater.v1.BrowsedMessage"> & {
   offset: bigint;
-  timestampMs?: bigint;
+  timestampMs?: bigint | undefined;
   body: Uint8Array;
   headers: Header[];
-  deadLetter?: DeadLetter;
-  error?: ErrorDetail;
+  deadLetter?: DeadLetter | undefined;
+  error?: ErrorDetail | undefined;
   exchange: string;
   routingKey: string;
   amqpHeaders: Header[];
@@ -2163,7 +2163,7 @@ export type ListQueueSettingsResponse = Message<"highwater.v1.ListQueueSettingsR
 export const ListQueueSettingsResponseSchema: GenMessage<ListQueueSettingsResponse> = /*@__PURE__*/
   messageDesc(file_v1, 270);
 export type QueueSettings = Message<"highwater.v1.QueueSettings"> & {
-  own?: CreateQueueRequest;
+  own?: CreateQueueRequest | undefined;
   isComplete: boolean;
   isStream: boolean;
   ownedTopic: string;
@@ -2232,7 +2232,7 @@ export type DeleteDefinitionRequest = Message<"highwater.v1.DeleteDefinitionRequ
   kind: string;
   virtualHost: string;
   name: string;
-  exchange?: string;
+  exchange?: string | undefined;
 };
 export const DeleteDefinitionRequestSchema: GenMessage<DeleteDefinitionRequest> = /*@__PURE__*/
   messageDesc(file_v1, 281);
@@ -2252,7 +2252,7 @@ export const ListVirtualHostsResponseSchema: GenMessage<ListVirtualHostsResponse
   messageDesc(file_v1, 284);
 export type ListExchangesRequest = Message<"highwater.v1.ListExchangesRequest"> & {
   virtualHost: string;
-  exchange?: string;
+  exchange?: string | undefined;
 };
 export const ListExchangesRequestSchema: GenMessage<ListExchangesRequest> = /*@__PURE__*/
   messageDesc(file_v1, 285);
@@ -2292,11 +2292,11 @@ export type InitWriterResponse = Message<"highwater.v1.InitWriterResponse"> & {
 export const InitWriterResponseSchema: GenMessage<InitWriterResponse> = /*@__PURE__*/
   messageDesc(file_v1, 290);
 export type NewRecord = Message<"highwater.v1.NewRecord"> & {
-  key?: Uint8Array;
-  value?: Uint8Array;
+  key?: Uint8Array | undefined;
+  value?: Uint8Array | undefined;
   headers: Header[];
-  timestampMs?: bigint;
-  partition?: number;
+  timestampMs?: bigint | undefined;
+  partition?: number | undefined;
 };
 export const NewRecordSchema: GenMessage<NewRecord> = /*@__PURE__*/
   messageDesc(file_v1, 291);
@@ -2304,8 +2304,8 @@ export type WriteRequest = Message<"highwater.v1.WriteRequest"> & {
   topic: string;
   records: NewRecord[];
   token: string;
-  transaction?: TransactionHandle;
-  expectedOffset?: bigint;
+  transaction?: TransactionHandle | undefined;
+  expectedOffset?: bigint | undefined;
   perKey: boolean;
 };
 export const WriteRequestSchema: GenMessage<WriteRequest> = /*@__PURE__*/
@@ -2318,10 +2318,10 @@ export type WriteResponse = Message<"highwater.v1.WriteResponse"> & {
 export const WriteResponseSchema: GenMessage<WriteResponse> = /*@__PURE__*/
   messageDesc(file_v1, 293);
 export type StoredRecord = Message<"highwater.v1.StoredRecord"> & {
-  key?: Uint8Array;
-  value?: Uint8Array;
+  key?: Uint8Array | undefined;
+  value?: Uint8Array | undefined;
   headers: Header[];
-  timestampMs?: bigint;
+  timestampMs?: bigint | undefined;
   offset: bigint;
   partition: number;
   topic: string;
@@ -2331,12 +2331,12 @@ export const StoredRecordSchema: GenMessage<StoredRecord> = /*@__PURE__*/
 export type ReadRequest = Message<"highwater.v1.ReadRequest"> & {
   topic: string;
   partitions: number[];
-  start?: StartPosition;
+  start?: StartPosition | undefined;
   cursor: string;
   maxRecords: number;
   waitMs: number;
   maxMessageBytes: number;
-  partitionOfKey?: Uint8Array;
+  partitionOfKey?: Uint8Array | undefined;
   onlyKey: boolean;
   onlyLatest: boolean;
 };
@@ -2358,9 +2358,9 @@ export type PollRequest = Message<"highwater.v1.PollRequest"> & {
   topics: string[];
   token: string;
   maxRecords: number;
-  waitMs?: number;
+  waitMs?: number | undefined;
   leaseMs: number;
-  start?: StartPosition;
+  start?: StartPosition | undefined;
   manualCommit: boolean;
   maxMessageBytes: number;
   clientId: string;
@@ -2382,7 +2382,7 @@ export const PollResponseSchema: GenMessage<PollResponse> = /*@__PURE__*/
 export type CommitRequest = Message<"highwater.v1.CommitRequest"> & {
   group: string;
   token: string;
-  transaction?: TransactionHandle;
+  transaction?: TransactionHandle | undefined;
   leave: boolean;
   abandon: boolean;
   offsets: ProcessedOffset[];
@@ -2404,17 +2404,17 @@ export type CommitResponse = Message<"highwater.v1.CommitResponse"> & {
 export const CommitResponseSchema: GenMessage<CommitResponse> = /*@__PURE__*/
   messageDesc(file_v1, 301);
 export type Record = Message<"highwater.v1.Record"> & {
-  key?: Uint8Array;
-  value?: Uint8Array;
+  key?: Uint8Array | undefined;
+  value?: Uint8Array | undefined;
   headers: Header[];
-  timestampMs?: bigint;
-  offset?: bigint;
+  timestampMs?: bigint | undefined;
+  offset?: bigint | undefined;
 };
 export const RecordSchema: GenMessage<Record> = /*@__PURE__*/
   messageDesc(file_v1, 302);
 export type Header = Message<"highwater.v1.Header"> & {
   key: string;
-  value?: Uint8Array;
+  value?: Uint8Array | undefined;
 };
 export const HeaderSchema: GenMessage<Header> = /*@__PURE__*/
   messageDesc(file_v1, 303);
@@ -2430,7 +2430,7 @@ export type RecordData = Message<"highwater.v1.RecordData"> & {
   highWatermark: bigint;
   logStartOffset: bigint;
   highWatermarkIsExact: boolean;
-  leaderEpoch?: bigint;
+  leaderEpoch?: bigint | undefined;
   heldBack: bigint;
 };
 export const RecordDataSchema: GenMessage<RecordData> = /*@__PURE__*/
@@ -2457,13 +2457,13 @@ export type SchemaVersion = Message<"highwater.v1.SchemaVersion"> & {
   id: number;
   guid: string;
   isDeleted: boolean;
-  definition?: SchemaDefinition;
+  definition?: SchemaDefinition | undefined;
 };
 export const SchemaVersionSchema: GenMessage<SchemaVersion> = /*@__PURE__*/
   messageDesc(file_v1, 308);
 export type RegisterSchemaRequest = Message<"highwater.v1.RegisterSchemaRequest"> & {
   subject: string;
-  definition?: SchemaDefinition;
+  definition?: SchemaDefinition | undefined;
   normalize: boolean;
   expectedVersion: number;
   skipsMapEntries: boolean;
@@ -2471,14 +2471,14 @@ export type RegisterSchemaRequest = Message<"highwater.v1.RegisterSchemaRequest"
 export const RegisterSchemaRequestSchema: GenMessage<RegisterSchemaRequest> = /*@__PURE__*/
   messageDesc(file_v1, 309);
 export type RegisterSchemaResponse = Message<"highwater.v1.RegisterSchemaResponse"> & {
-  version?: SchemaVersion;
+  version?: SchemaVersion | undefined;
   isNew: boolean;
 };
 export const RegisterSchemaResponseSchema: GenMessage<RegisterSchemaResponse> = /*@__PURE__*/
   messageDesc(file_v1, 310);
 export type FindSchemaRequest = Message<"highwater.v1.FindSchemaRequest"> & {
   subject: string;
-  definition?: SchemaDefinition;
+  definition?: SchemaDefinition | undefined;
   normalize: boolean;
   includeDeleted: boolean;
   serialized: boolean;
@@ -2487,7 +2487,7 @@ export type FindSchemaRequest = Message<"highwater.v1.FindSchemaRequest"> & {
 export const FindSchemaRequestSchema: GenMessage<FindSchemaRequest> = /*@__PURE__*/
   messageDesc(file_v1, 311);
 export type FindSchemaResponse = Message<"highwater.v1.FindSchemaResponse"> & {
-  version?: SchemaVersion;
+  version?: SchemaVersion | undefined;
 };
 export const FindSchemaResponseSchema: GenMessage<FindSchemaResponse> = /*@__PURE__*/
   messageDesc(file_v1, 312);
@@ -2504,10 +2504,10 @@ export const GetSchemaRequestSchema: GenMessage<GetSchemaRequest> = /*@__PURE__*
 export type GetSchemaResponse = Message<"highwater.v1.GetSchemaResponse"> & {
   id: number;
   guid: string;
-  definition?: SchemaDefinition;
+  definition?: SchemaDefinition | undefined;
   imports: SchemaImport[];
-  version?: number;
-  lastId?: number;
+  version?: number | undefined;
+  lastId?: number | undefined;
 };
 export const GetSchemaResponseSchema: GenMessage<GetSchemaResponse> = /*@__PURE__*/
   messageDesc(file_v1, 314);
@@ -2529,7 +2529,7 @@ export type GetSchemaVersionRequest = Message<"highwater.v1.GetSchemaVersionRequ
 export const GetSchemaVersionRequestSchema: GenMessage<GetSchemaVersionRequest> = /*@__PURE__*/
   messageDesc(file_v1, 316);
 export type GetSchemaVersionResponse = Message<"highwater.v1.GetSchemaVersionResponse"> & {
-  version?: SchemaVersion;
+  version?: SchemaVersion | undefined;
   referencedByIds: number[];
 };
 export const GetSchemaVersionResponseSchema: GenMessage<GetSchemaVersionResponse> = /*@__PURE__*/
@@ -2562,7 +2562,7 @@ export const SubjectSummarySchema: GenMessage<SubjectSummary> = /*@__PURE__*/
 export type ListSchemaVersionsRequest = Message<"highwater.v1.ListSchemaVersionsRequest"> & {
   subject: string;
   subjectPrefix: string;
-  id?: number;
+  id?: number | undefined;
   deleted: DeletedSchemas;
   latestOnly: boolean;
   includeDefinitions: boolean;
@@ -2580,7 +2580,7 @@ export const ListSchemaVersionsResponseSchema: GenMessage<ListSchemaVersionsResp
   messageDesc(file_v1, 322);
 export type DeleteSchemaVersionsRequest = Message<"highwater.v1.DeleteSchemaVersionsRequest"> & {
   subject: string;
-  version?: number;
+  version?: number | undefined;
   permanent: boolean;
 };
 export const DeleteSchemaVersionsRequestSchema: GenMessage<DeleteSchemaVersionsRequest> = /*@__PURE__*/
@@ -2592,8 +2592,8 @@ export const DeleteSchemaVersionsResponseSchema: GenMessage<DeleteSchemaVersions
   messageDesc(file_v1, 324);
 export type CheckSchemaCompatibilityRequest = Message<"highwater.v1.CheckSchemaCompatibilityRequest"> & {
   subject: string;
-  definition?: SchemaDefinition;
-  version?: number;
+  definition?: SchemaDefinition | undefined;
+  version?: number | undefined;
 };
 export const CheckSchemaCompatibilityRequestSchema: GenMessage<CheckSchemaCompatibilityRequest> = /*@__PURE__*/
   messageDesc(file_v1, 325);
@@ -2603,10 +2603,10 @@ export type CheckSchemaCompatibilityResponse = Message<"highwater.v1.CheckSchema
 export const CheckSchemaCompatibilityResponseSchema: GenMessage<CheckSchemaCompatibilityResponse> = /*@__PURE__*/
   messageDesc(file_v1, 326);
 export type SchemaSettings = Message<"highwater.v1.SchemaSettings"> & {
-  compatibility?: string;
-  normalize?: boolean;
-  compatibilityGroup?: string;
-  mode?: string;
+  compatibility?: string | undefined;
+  normalize?: boolean | undefined;
+  compatibilityGroup?: string | undefined;
+  mode?: string | undefined;
 };
 export const SchemaSettingsSchema: GenMessage<SchemaSettings> = /*@__PURE__*/
   messageDesc(file_v1, 327);
@@ -2616,14 +2616,14 @@ export type GetSchemaSettingsRequest = Message<"highwater.v1.GetSchemaSettingsRe
 export const GetSchemaSettingsRequestSchema: GenMessage<GetSchemaSettingsRequest> = /*@__PURE__*/
   messageDesc(file_v1, 328);
 export type GetSchemaSettingsResponse = Message<"highwater.v1.GetSchemaSettingsResponse"> & {
-  own?: SchemaSettings;
-  effective?: SchemaSettings;
+  own?: SchemaSettings | undefined;
+  effective?: SchemaSettings | undefined;
 };
 export const GetSchemaSettingsResponseSchema: GenMessage<GetSchemaSettingsResponse> = /*@__PURE__*/
   messageDesc(file_v1, 329);
 export type AlterSchemaSettingsRequest = Message<"highwater.v1.AlterSchemaSettingsRequest"> & {
   subject: string;
-  set?: SchemaSettings;
+  set?: SchemaSettings | undefined;
   resetConfig: boolean;
   resetMode: boolean;
   force: boolean;
@@ -2631,8 +2631,8 @@ export type AlterSchemaSettingsRequest = Message<"highwater.v1.AlterSchemaSettin
 export const AlterSchemaSettingsRequestSchema: GenMessage<AlterSchemaSettingsRequest> = /*@__PURE__*/
   messageDesc(file_v1, 330);
 export type AlterSchemaSettingsResponse = Message<"highwater.v1.AlterSchemaSettingsResponse"> & {
-  previous?: SchemaSettings;
-  previousEffective?: SchemaSettings;
+  previous?: SchemaSettings | undefined;
+  previousEffective?: SchemaSettings | undefined;
 };
 export const AlterSchemaSettingsResponseSchema: GenMessage<AlterSchemaSettingsResponse> = /*@__PURE__*/
   messageDesc(file_v1, 331);
@@ -2663,19 +2663,19 @@ export type InitTransactionsRequest = Message<"highwater.v1.InitTransactionsRequ
 export const InitTransactionsRequestSchema: GenMessage<InitTransactionsRequest> = /*@__PURE__*/
   messageDesc(file_v1, 335);
 export type InitTransactionsResponse = Message<"highwater.v1.InitTransactionsResponse"> & {
-  next?: TransactionHandle;
+  next?: TransactionHandle | undefined;
 };
 export const InitTransactionsResponseSchema: GenMessage<InitTransactionsResponse> = /*@__PURE__*/
   messageDesc(file_v1, 336);
 export type EndTransactionRequest = Message<"highwater.v1.EndTransactionRequest"> & {
-  transaction?: TransactionHandle;
+  transaction?: TransactionHandle | undefined;
   commit: boolean;
 };
 export const EndTransactionRequestSchema: GenMessage<EndTransactionRequest> = /*@__PURE__*/
   messageDesc(file_v1, 337);
 export type EndTransactionResponse = Message<"highwater.v1.EndTransactionResponse"> & {
-  next?: TransactionHandle;
-  coordinator?: LeaderHint;
+  next?: TransactionHandle | undefined;
+  coordinator?: LeaderHint | undefined;
 };
 export const EndTransactionResponseSchema: GenMessage<EndTransactionResponse> = /*@__PURE__*/
   messageDesc(file_v1, 338);
@@ -2699,7 +2699,7 @@ export type TransactionSummary = Message<"highwater.v1.TransactionSummary"> & {
   producerId: bigint;
   producerEpoch: number;
   timeoutMs: number;
-  ageMs?: bigint;
+  ageMs?: bigint | undefined;
 };
 export const TransactionSummarySchema: GenMessage<TransactionSummary> = /*@__PURE__*/
   messageDesc(file_v1, 341);
@@ -2709,7 +2709,7 @@ export type DescribeTransactionRequest = Message<"highwater.v1.DescribeTransacti
 export const DescribeTransactionRequestSchema: GenMessage<DescribeTransactionRequest> = /*@__PURE__*/
   messageDesc(file_v1, 342);
 export type DescribeTransactionResponse = Message<"highwater.v1.DescribeTransactionResponse"> & {
-  transaction?: TransactionSummary;
+  transaction?: TransactionSummary | undefined;
   partitions: TransactionPartition[];
 };
 export const DescribeTransactionResponseSchema: GenMessage<DescribeTransactionResponse> = /*@__PURE__*/
@@ -2733,7 +2733,7 @@ export const AbortTransactionResponseSchema: GenMessage<AbortTransactionResponse
 export type TakeRequest = Message<"highwater.v1.TakeRequest"> & {
   queue: string;
   maxMessages: number;
-  waitMs?: number;
+  waitMs?: number | undefined;
   leaseMs: number;
   maxMessageBytes: number;
   clientId: string;
@@ -2752,7 +2752,7 @@ export type LeasedMessage = Message<"highwater.v1.LeasedMessage"> & {
   receipt: string;
   body: Uint8Array;
   headers: Header[];
-  timestampMs?: bigint;
+  timestampMs?: bigint | undefined;
   offset: bigint;
   returns: number;
   isRedelivered: boolean;

@@ -17,8 +17,7 @@ export interface Abortable {
 /**
  * Calls the listener at an abort of any of the signals, and at once after an earlier one. Returns its removal.
  *
- * All calls share one event listener on a signal, because Node.js warns of more than ten. `AbortSignal.any` leaks
- * memory in Node.js 20 if a signal lives long.
+ * All calls share one event listener on a signal, because Node.js warns of more than ten.
  */
 export function onAbort(signals: (AbortSignal | undefined)[], listener: (reason: unknown) => void): () => void {
     const given = signals.filter((signal) => signal !== undefined);

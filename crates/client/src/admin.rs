@@ -91,25 +91,35 @@ impl Admin {
         /// Creates the topic described by a [`NewTopic`]. When this method returns, the topic accepts
         /// records, except in partitions that the response reports as pending. These become available
         /// automatically, and producers wait for them.
-        create_topic, CreateTopicRequest, CreateTopicResponse
+        create_topic,
+        CreateTopicRequest,
+        CreateTopicResponse
     );
     change!(
         /// Sets topic configs, or resets them to their defaults.
-        alter_topic_configs, AlterTopicConfigsRequest, AlterTopicConfigsResponse
+        alter_topic_configs,
+        AlterTopicConfigsRequest,
+        AlterTopicConfigsResponse
     );
     change!(
         /// Adds partitions to a topic. As with [`Admin::create_topic`], the response reports how many of the
         /// topic's partitions are still pending.
-        add_partitions, AddPartitionsRequest, AddPartitionsResponse
+        add_partitions,
+        AddPartitionsRequest,
+        AddPartitionsResponse
     );
     change!(
         /// Deletes a topic and its records.
-        delete_topic, DeleteTopicRequest, DeleteTopicResponse
+        delete_topic,
+        DeleteTopicRequest,
+        DeleteTopicResponse
     );
 
     change!(
         /// Brings a deleted topic back, with its records and the offsets of its consumer groups.
-        undelete_topic, UndeleteTopicRequest, UndeleteTopicResponse
+        undelete_topic,
+        UndeleteTopicRequest,
+        UndeleteTopicResponse
     );
 
     /// Lists the deleted topics that can be brought back, the most recently deleted one first. Cancel-safe.

@@ -1,7 +1,5 @@
 """Starts buckets, and clusters that use them, on 127.0.0.1. The benchmarks use this too."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Mapping, Sequence

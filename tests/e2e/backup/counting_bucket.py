@@ -1,7 +1,5 @@
 """A bucket in memory on 127.0.0.1. It knows as much of S3 as restore points need, and counts the requests."""
 
-from __future__ import annotations
-
 import re
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Builds and starts the drivers, and reads what they have printed."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import shutil

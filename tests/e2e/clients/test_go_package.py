@@ -31,7 +31,7 @@ def build(folder, source):
     """Makes a module outside the checkout, and installs the package with the command of README.md."""
     (folder := folder / "project").mkdir(exist_ok=True)
     (folder / "main.go").write_text(source)
-    (folder / "go.mod").write_text("module project\n\ngo 1.26.0\n")
+    (folder / "go.mod").write_text("module project\n\ngo 1.27.0\n")
     [command] = re.findall(r"```sh\n(.*?)```", README, re.DOTALL)
     install(["sh", "-c", command.replace("/path/to/highwater", str(ROOT))], folder)
     install(["go", "build", "-buildvcs=false"], folder)

@@ -40,7 +40,7 @@ class Project:
         """Also checks the package's declarations. Returns the program's command."""
         (self.folder / "program.ts").write_text(source)
         tsc = self.checkout / PACKAGE / "node_modules/.bin/tsc"
-        self._succeed([tsc, "--strict", "--target", "es2023", "--module", "nodenext", "--types", "node", "program.ts"])
+        self._succeed([tsc, "--strict", "--target", "es2025", "--module", "nodenext", "--types", "node", "program.ts"])
         return ["node", "program.js"]
 
     def run(self, source):

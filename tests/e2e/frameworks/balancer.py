@@ -1,7 +1,5 @@
 """A TCP load balancer for aio-pika, which accepts only one address."""
 
-from __future__ import annotations
-
 import contextlib
 import select
 import socket

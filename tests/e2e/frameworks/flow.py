@@ -7,8 +7,6 @@ A sender reads one number a line from its standard input. All programs report on
   RECEIVER NUMBER         a task or a listener with this name has handled the number
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Iterable

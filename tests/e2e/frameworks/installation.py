@@ -1,7 +1,5 @@
 """Installs the pinned frameworks outside the checkout, and returns the commands that run programs with them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Idempotent producers: each acknowledged record is stored exactly once and in order, and the producer never gets stuck."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """How to start the application of each RabbitMQ framework, and what to expect of it."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 As on RabbitMQ, messages may be lost until then: a queue that does not exist gets none, and most frameworks do not wait for confirms.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable

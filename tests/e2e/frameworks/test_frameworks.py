@@ -1,6 +1,6 @@
 """Frameworks with their default settings survive the death of their node, and a topic or a queue that is created again.
 
-Needs Linux; for kafkajs also node and npm, and for spring javac 17 or later and mvn.
+Needs Linux; for kafkajs also node and npm, and for spring javac 25 or later and mvn.
 """
 
 from contextlib import closing

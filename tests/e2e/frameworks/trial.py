@@ -1,7 +1,5 @@
 """What one scenario of one framework runs on: a cluster, and client programs that end with it."""
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from collections.abc import Callable, Sequence

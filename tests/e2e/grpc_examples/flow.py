@@ -1,7 +1,5 @@
 """A writer and a group on a topic of their own, and what became of their records."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

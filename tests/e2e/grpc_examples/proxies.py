@@ -1,7 +1,5 @@
 """nginx and HAProxy in front of the nodes, with Debian's timeouts and without health checks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Starts nodes and other programs for all tests and benchmarks in Python. Needs Python 3.11, and only its standard library."""
+"""Starts nodes and other programs for all tests and benchmarks in Python. Needs Python 3.15, and only its standard library."""
 
 from .cluster import Cluster, DevCluster, Settings
 from .environment import BINARY, CACHE, IS_QUICK, ROOT, inherited_environment, seed

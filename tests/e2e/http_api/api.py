@@ -1,7 +1,5 @@
 """Talks to the HTTP API like a script."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 from typing import Any

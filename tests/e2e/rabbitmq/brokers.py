@@ -1,7 +1,5 @@
 """Talks to nodes like RabbitMQ's programs: through AMQP and the management API."""
 
-from __future__ import annotations
-
 import ssl
 import subprocess
 import tomllib

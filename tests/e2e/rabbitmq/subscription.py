@@ -1,7 +1,5 @@
 """A consumer that keeps what it receives."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

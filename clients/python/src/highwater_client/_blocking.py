@@ -1,7 +1,5 @@
 """The blocking client. It runs the client for asyncio on a thread of its own, so each rule exists once."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import os

@@ -1,7 +1,5 @@
 """One exception for each cause that a program acts on, and the decision whether a failed call is repeated."""
 
-from __future__ import annotations
-
 import grpc
 from google.rpc import error_details_pb2, status_pb2
 

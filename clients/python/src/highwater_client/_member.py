@@ -4,8 +4,6 @@ It polls with `manual_commit`, so a record is committed only after the program h
 Invariant: committed ≤ finished ≤ handed out ≤ the length of the page.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Sends a call to one node after another until one answers, and learns the cluster's other nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -1,7 +1,5 @@
 """Finds the addresses, certificates and login of a cluster, as the command line does."""
 
-from __future__ import annotations
-
 import base64
 import os
 import stat

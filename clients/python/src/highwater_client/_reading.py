@@ -1,7 +1,5 @@
 """Reads without a group: a topic, the history of a key, or the changes of many keys."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncGenerator

@@ -1,7 +1,5 @@
 """What programs write and read, and its conversion from and to the API's messages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime

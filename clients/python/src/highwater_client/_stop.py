@@ -1,7 +1,5 @@
 """Ends the loop of a consumer or a worker, from any thread or from a signal."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import threading

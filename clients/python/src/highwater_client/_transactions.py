@@ -1,7 +1,5 @@
 """Begins and ends the transactions of one transactional id."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

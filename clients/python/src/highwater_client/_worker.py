@@ -1,7 +1,5 @@
 """The loop of a queue's worker: takes messages, keeps their leases, and reports their outcomes."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

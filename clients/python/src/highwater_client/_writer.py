@@ -4,8 +4,6 @@ A topic has one request in flight, so its records are stored in the order of the
 next request. A task of the writer owns the token: a caller that is cancelled cannot leave it half used.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from time import monotonic

@@ -6,8 +6,6 @@ async with highwater.aio.connect() as log:
 ```
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections import defaultdict

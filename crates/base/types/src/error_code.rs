@@ -96,7 +96,7 @@ pub enum ErrorCode {
     /// The disk does not have enough free space. Nothing was written.
     /// Free space on the leader, or on the followers that it needs.
     NoSpace,
-    /// The partition is out of service because its stored data is corrupt.
+    /// The requested records or their whole replica are damaged, and no other replica has repaired them yet.
     /// `highwater partition describe` shows the damage.
     Quarantined,
     /// The node reached a limit. Retrying later can succeed.
@@ -132,7 +132,8 @@ pub enum ErrorCode {
     ConcurrentTransactions,
     /// An unfinished transaction may still change the offset.
     UnstableOffsetCommit,
-    /// The partition does not end at the offset that a write expects. Nothing was written.
+    /// The partition does not end at the offset that a write expects, or with `per_key` the key has changed. Nothing
+    /// was written.
     /// Read the new records, and decide again.
     OffsetMismatch,
     /// The schema registry has no such subject.

@@ -81,10 +81,8 @@ fn decode_utf16(bytes: &[u8], is_big: bool) -> Option<String> {
 }
 
 fn utf16_units(bytes: &[u8], is_big: bool) -> impl Iterator<Item = u16> {
-    bytes.chunks_exact(2).map(move |pair| {
-        let pair = [pair[0], pair[1]];
-        if is_big { u16::from_be_bytes(pair) } else { u16::from_le_bytes(pair) }
-    })
+    let (pairs, _) = bytes.as_chunks();
+    pairs.iter().map(move |&pair| if is_big { u16::from_be_bytes(pair) } else { u16::from_le_bytes(pair) })
 }
 
 /// Decodes UTF-16 from another reader.

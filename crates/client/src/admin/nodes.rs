@@ -50,47 +50,67 @@ macro_rules! repeatable {
 impl Admin {
     repeatable!(
         /// Sets a node's mode. [`Admin::describe_node`] reports the progress.
-        set_node_mode, SetNodeModeRequest, SetNodeModeResponse
+        set_node_mode,
+        SetNodeModeRequest,
+        SetNodeModeResponse
     );
     repeatable!(
         /// Permanently removes a node from the cluster.
-        remove_node, RemoveNodeRequest, RemoveNodeResponse
+        remove_node,
+        RemoveNodeRequest,
+        RemoveNodeResponse
     );
     repeatable!(
         /// Makes a replica the preferred leader of its partition. Returns once the replica leads the partition.
-        transfer_leader, TransferLeaderRequest, TransferLeaderResponse
+        transfer_leader,
+        TransferLeaderRequest,
+        TransferLeaderResponse
     );
     repeatable!(
         /// Finds the replica from which a partition without a majority can continue, and continues from it if the request
         /// accepts its end.
-        recover_partition, RecoverPartitionRequest, RecoverPartitionResponse
+        recover_partition,
+        RecoverPartitionRequest,
+        RecoverPartitionResponse
     );
     repeatable!(
         /// Starts all replica moves in a plan, or none of them. [`Admin::list_reassignments`] reports the
         /// progress.
-        apply_reassignment, ApplyReassignmentRequest, ApplyReassignmentResponse
+        apply_reassignment,
+        ApplyReassignmentRequest,
+        ApplyReassignmentResponse
     );
     repeatable!(
         /// Cancels replica moves. The partitions return to their previous replicas.
-        cancel_reassignments, CancelReassignmentsRequest, CancelReassignmentsResponse
+        cancel_reassignments,
+        CancelReassignmentsRequest,
+        CancelReassignmentsResponse
     );
 
     repeatable!(
         /// Lets the balancer move partitions again that an operator has placed.
-        unpin_partitions, UnpinPartitionsRequest, UnpinPartitionsResponse
+        unpin_partitions,
+        UnpinPartitionsRequest,
+        UnpinPartitionsResponse
     );
     repeatable!(
         /// Gives up the data of a node that does not answer, so that an empty data directory may take its place.
-        replace_node, ReplaceNodeRequest, ReplaceNodeResponse
+        replace_node,
+        ReplaceNodeRequest,
+        ReplaceNodeResponse
     );
     repeatable!(
         /// Sets settings of the cluster, or resets them to their defaults.
-        alter_cluster_settings, AlterClusterSettingsRequest, AlterClusterSettingsResponse
+        alter_cluster_settings,
+        AlterClusterSettingsRequest,
+        AlterClusterSettingsResponse
     );
 
     repeatable!(
         /// Changes the address that a single node tells the clients of its external Kafka listener.
-        advertise, AdvertiseRequest, AdvertiseResponse
+        advertise,
+        AdvertiseRequest,
+        AdvertiseResponse
     );
 
     /// Tells the current server that it is about to be stopped, and returns what that still waits for. Give the client

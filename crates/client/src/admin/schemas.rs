@@ -42,42 +42,60 @@ impl Admin {
         ///
         /// # Errors
         /// Returns an error if the schema is invalid or incompatible, or if the subject's mode allows no change.
-        Change, register_schema, v1::RegisterSchemaRequest, v1::RegisterSchemaResponse
+        Change,
+        register_schema,
+        v1::RegisterSchemaRequest,
+        v1::RegisterSchemaResponse
     );
     repeatable!(
         /// Returns the version of a subject that has a schema. Cancel-safe.
         ///
         /// # Errors
         /// Returns an error if there is no such subject, or if it does not have the schema.
-        Read, find_schema, v1::FindSchemaRequest, v1::FindSchemaResponse
+        Read,
+        find_schema,
+        v1::FindSchemaRequest,
+        v1::FindSchemaResponse
     );
     repeatable!(
         /// Returns a schema by its id or GUID. The answer never changes, so it can be cached. Cancel-safe.
         ///
         /// # Errors
         /// Returns an error if there is no such schema, or if the client may read none of its subjects.
-        Read, get_schema, v1::GetSchemaRequest, v1::GetSchemaResponse
+        Read,
+        get_schema,
+        v1::GetSchemaRequest,
+        v1::GetSchemaResponse
     );
     repeatable!(
         /// Returns one version of a subject. Cancel-safe.
         ///
         /// # Errors
         /// Returns an error if there is no such subject or version.
-        Read, get_schema_version, v1::GetSchemaVersionRequest, v1::GetSchemaVersionResponse
+        Read,
+        get_schema_version,
+        v1::GetSchemaVersionRequest,
+        v1::GetSchemaVersionResponse
     );
     repeatable!(
         /// Returns the reasons why a subject's compatibility level does not allow a schema, if any. Cancel-safe.
         ///
         /// # Errors
         /// Returns an error if the schema is invalid, or if the version to compare with does not exist.
-        Read, check_schema_compatibility, v1::CheckSchemaCompatibilityRequest, v1::CheckSchemaCompatibilityResponse
+        Read,
+        check_schema_compatibility,
+        v1::CheckSchemaCompatibilityRequest,
+        v1::CheckSchemaCompatibilityResponse
     );
     repeatable!(
         /// Returns the settings of a subject or of the registry. Cancel-safe.
         ///
         /// # Errors
         /// Returns an error if the cluster rejects the request or is unreachable.
-        Read, get_schema_settings, v1::GetSchemaSettingsRequest, v1::GetSchemaSettingsResponse
+        Read,
+        get_schema_settings,
+        v1::GetSchemaSettingsRequest,
+        v1::GetSchemaSettingsResponse
     );
     repeatable!(
         /// Changes the settings of a subject or of the registry. After a retry, `previous` can show the new ones.
@@ -86,7 +104,10 @@ impl Admin {
         ///
         /// # Errors
         /// Returns an error if a value is unknown.
-        Change, alter_schema_settings, v1::AlterSchemaSettingsRequest, v1::AlterSchemaSettingsResponse
+        Change,
+        alter_schema_settings,
+        v1::AlterSchemaSettingsRequest,
+        v1::AlterSchemaSettingsResponse
     );
     repeatable!(
         /// Stores versions of another registry with their ids. Stores none if the response lists conflicts.
@@ -95,7 +116,10 @@ impl Admin {
         ///
         /// # Errors
         /// Returns an error unless their subjects are in the mode `IMPORT`.
-        Change, import_schemas, v1::ImportSchemasRequest, v1::ImportSchemasResponse
+        Change,
+        import_schemas,
+        v1::ImportSchemasRequest,
+        v1::ImportSchemasResponse
     );
 
     /// Deletes one version or all of a subject, and returns their numbers. The request is sent only once, because a

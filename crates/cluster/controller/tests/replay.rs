@@ -162,7 +162,7 @@ fn draw_routing(random: &mut Seeded, state: &MetadataState) -> MetadataCommand {
             topic,
             owns_topic: false,
             properties: QueueProperties {
-                exclusive_to: Some(exclusive_to).filter(|_| to_exchange),
+                exclusive_to: to_exchange.then_some(exclusive_to),
                 ..QueueProperties::default()
             },
         }),

@@ -63,7 +63,7 @@ fn entry(row: Row, default: Option<String>) -> ConfigEntry {
     let source = if value == default { ConfigSource::Default } else { ConfigSource::NodeSettings };
     let own = Synonym { name, value: value.clone(), source };
     let default = Synonym { name, value: default, source: ConfigSource::Default };
-    let synonyms = Some(own).filter(|_| source != ConfigSource::Default).into_iter().chain([default]);
+    let synonyms = (source != ConfigSource::Default).then_some(own).into_iter().chain([default]);
     ConfigEntry {
         name,
         source,

@@ -160,8 +160,7 @@ impl ManagementSession {
 
     /// A key without a detail stands for all details.
     pub(crate) async fn find(&self, key: &Key) -> Result<Vec<Object>, ManagementError> {
-        let mut found =
-            self.list(key.kind, Some(&key.host).filter(|_| key.kind != Kind::GlobalParameter)).await?;
+        let mut found = self.list(key.kind, (key.kind != Kind::GlobalParameter).then_some(&key.host)).await?;
         found.retain(|object| {
             let Key { name, detail, .. } = object.key();
             name == key.name && (key.detail.is_none() || detail == key.detail)

@@ -7,7 +7,6 @@
 
 mod broken_invariant;
 
-use std::convert::Infallible;
 use std::io;
 
 use highwater_cli::error::CliError;
@@ -42,7 +41,7 @@ pub(crate) async fn run(
     notices: Notices,
     stop_on: StopOn,
     announce: impl FnOnce(&Node) -> Result<(), CliError>,
-    while_serving: impl AsyncFnOnce(&Node) -> Infallible,
+    while_serving: impl AsyncFnOnce(&Node) -> !,
 ) -> Result<(), CliError> {
     broken_invariant::exit_on_panic_in(&broken_invariant::REPLICATION);
     let mut stop = StopSignals::new(stop_on).map_err(CliError::Start)?;

@@ -128,7 +128,7 @@ async fn run(seed: u64, durability: Durability) -> (usize, usize) {
 
 /// Proposes one value after another to the current leader, without retries.
 async fn produce(cluster: Arc<Cluster>, ledger: Arc<Mutex<Ledger>>, producer: u64) {
-    for number in 0.. {
+    for number in 0..=u64::MAX {
         // Simulated time advances only while all tasks sleep.
         sleep(PACE).await;
         let value = producer * 1_000_000 + number;

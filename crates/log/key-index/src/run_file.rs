@@ -75,8 +75,10 @@ impl RunFile {
         }
         let mut trailer = vec![0; pages as usize * FENCE_BYTES];
         file.read_exact_at(&mut trailer, fences_at)?;
-        let fences = trailer
-            .chunks_exact(FENCE_BYTES)
+        let (fences, _) = trailer.as_chunks::<FENCE_BYTES>();
+        let fences = fences
+            .iter()
+            .map(|fence| &fence[..])
             .map(|mut fence| Fence { first: take_entry(&mut fence, offsets.start), checksum: fence.get_u32() });
         let fences = fences.collect();
         let source = RunSource { offsets, term, cleanliness };

@@ -66,7 +66,7 @@ impl DataWaiter {
     fn count(&self, bytes: u64) -> bool {
         let before = self
             .remaining_bytes
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| Some(left.saturating_sub(bytes)))
+            .try_update(Ordering::AcqRel, Ordering::Acquire, |left| Some(left.saturating_sub(bytes)))
             .unwrap_or_default();
         if before != 0 && before <= bytes {
             self.woken.notify_one();

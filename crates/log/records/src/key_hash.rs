@@ -21,15 +21,14 @@ pub fn murmur2(data: &[u8]) -> u32 {
     // Like Kafka, hash the length as a 32-bit number. No key is longer than that.
     #[expect(clippy::cast_possible_truncation, reason = "keys are shorter than 4 GiB")]
     let mut hash = SEED ^ data.len() as u32;
-    let mut words = data.chunks_exact(4);
-    for word in &mut words {
-        let mut k = u32::from_le_bytes([word[0], word[1], word[2], word[3]]);
+    let (words, rest) = data.as_chunks();
+    for &word in words {
+        let mut k = u32::from_le_bytes(word);
         k = k.wrapping_mul(MULTIPLIER);
         k ^= k >> ROTATION;
         k = k.wrapping_mul(MULTIPLIER);
         hash = hash.wrapping_mul(MULTIPLIER) ^ k;
     }
-    let rest = words.remainder();
     for (index, byte) in rest.iter().enumerate() {
         hash ^= u32::from(*byte) << (8 * index);
     }

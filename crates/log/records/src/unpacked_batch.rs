@@ -149,7 +149,7 @@ mod tests {
             let mut builder = BatchBuilder::new().compression(codec);
             for number in 0..200_u8 {
                 let (value, time) = (vec![number; number.into()], TimestampMs(i64::from(number) * 7919 % 1000));
-                let value = Some(&value[..]).filter(|_| number % 5 > 0);
+                let value = (number % 5 > 0).then_some(&value[..]);
                 builder.append(Some(&[number]), value, &[Header::new("name", None)], time).unwrap();
             }
             let whole = builder.build().unwrap();

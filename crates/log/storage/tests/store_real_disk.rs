@@ -166,7 +166,7 @@ fn child_that_appends_until_it_is_killed() {
                 let log = store.create_group(partition(group), group_options(durability, 64 << 10)).unwrap();
                 log.install(Box::new(Chain::default())).unwrap();
                 let first = log.bounds().1.map_or(0, |last| last.index.0 + 1);
-                for index in first.. {
+                for index in first..=u64::MAX {
                     append_one(&log, group, index).unwrap();
                     println!("\nacked {group} {index}");
                     if group != 0 && index % 7 == 0 {

@@ -128,7 +128,7 @@ async fn change(client: &mut KafkaClient, resource_type: i8, name: &str, changes
     let config = |(name, operation, value): &(&str, i8, &str)| AlterableConfig {
         name: (*name).to_owned(),
         config_operation: *operation,
-        value: Some((*value).to_owned()).filter(|_| *operation != DELETE),
+        value: (*operation != DELETE).then(|| (*value).to_owned()),
     };
     let resource = AlterConfigsResource {
         resource_type,

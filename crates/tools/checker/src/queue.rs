@@ -159,7 +159,7 @@ impl QueueHistory {
 
     /// Notes that a worker is about to connect. `capacity` is the number of messages that it can hold.
     pub fn connecting(&mut self, worker: &str, capacity: u32, now: Duration) {
-        let asked_at = Some(now).filter(|_| capacity == 1);
+        let asked_at = (capacity == 1).then_some(now);
         self.workers.insert(worker.to_owned(), Worker { connected_at: now, asked_at, held: BTreeSet::new() });
     }
 

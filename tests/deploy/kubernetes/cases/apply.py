@@ -1,7 +1,5 @@
 """The Job that runs `highwater apply`."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

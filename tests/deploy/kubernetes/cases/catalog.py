@@ -1,7 +1,5 @@
 """The cases that need a cluster, in the order in which they share it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """New certificates reach running nodes through the links of the secret's volume."""
 
-from __future__ import annotations
-
 import ssl
 import tomllib
 from pathlib import Path

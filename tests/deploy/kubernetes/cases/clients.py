@@ -1,7 +1,5 @@
 """Clients that do not use the names of the pods: those outside Kubernetes, and Prometheus."""
 
-from __future__ import annotations
-
 import base64
 import json
 import sys

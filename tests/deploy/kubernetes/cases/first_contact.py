@@ -3,8 +3,6 @@
 first_contact.py PROFILE HOST
 """
 
-from __future__ import annotations
-
 import io
 import socket
 import ssl

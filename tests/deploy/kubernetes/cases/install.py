@@ -1,7 +1,5 @@
 """The first install, and one that finds the volumes of an earlier release."""
 
-from __future__ import annotations
-
 import base64
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Nodes come and go, and lose their volumes."""
 
-from __future__ import annotations
-
 from cases.upgrade import expect_refusal
 from runner import readme
 from runner.checks import expect, expect_equal, until

@@ -1,7 +1,5 @@
 """Where the real scheduler puts the pods. Their image does not exist, so no node runs."""
 
-from __future__ import annotations
-
 from runner.checks import expect_equal, output, until
 from runner.release import Release
 from stand_in.cluster import ZONES

@@ -1,7 +1,5 @@
 """A release of chart 0.4.0 moves to today's chart."""
 
-from __future__ import annotations
-
 import ssl
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Checks what Helm renders and what it refuses, without a cluster."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

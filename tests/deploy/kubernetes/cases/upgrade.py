@@ -1,7 +1,5 @@
 """Upgrades that go ahead, and those that the chart must refuse."""
 
-from __future__ import annotations
-
 import re
 
 from runner import readme

@@ -1,7 +1,5 @@
 """The files of this repository that the cases use."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

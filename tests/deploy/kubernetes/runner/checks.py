@@ -1,7 +1,5 @@
 """Runs commands, waits for conditions, and fails with a reason."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 import time

@@ -1,7 +1,5 @@
 """Runs the cases in private namespaces. All processes, links and mounts end with the first process."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

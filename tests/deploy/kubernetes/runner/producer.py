@@ -1,7 +1,5 @@
 """A light producer of numbered records, and the check that the cluster has each acknowledged one exactly once."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 import time

@@ -1,7 +1,5 @@
 """Installs Helm and Kubernetes' programs from conda-forge, and keeps them away from the user's own clusters."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

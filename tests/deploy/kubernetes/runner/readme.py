@@ -1,7 +1,5 @@
 """Follows the chart's README as a user would: edits values.yaml, and types the commands."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """One installed release of the chart, as the cases look at it."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

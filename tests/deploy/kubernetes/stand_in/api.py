@@ -1,7 +1,5 @@
 """A small client of Kubernetes' API."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import ssl

@@ -1,7 +1,5 @@
 """Plays a driver for local disks: each claim gets a folder that only one machine can use."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A Kubernetes cluster: the real control plane, and the stand-ins for all that runs on its machines."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs one container: as process 1, unprivileged, in a read-only root with the binary, its libraries and no shell."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import signal

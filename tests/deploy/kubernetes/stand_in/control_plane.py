@@ -1,7 +1,5 @@
 """Starts the real etcd, API server, controller manager and scheduler. They end with the namespace."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Plays the cluster's name server, whose cache makes new names and new addresses late, and ExternalDNS."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import time

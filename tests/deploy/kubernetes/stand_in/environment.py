@@ -1,7 +1,5 @@
 """Computes the variables of a container, and expands $(NAME)."""
 
-from __future__ import annotations
-
 import re
 
 from stand_in.api import Object

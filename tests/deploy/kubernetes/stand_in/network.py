@@ -1,7 +1,5 @@
 """The private network: a bridge for the pods, and one machine outside that reaches only the load balancers."""
 
-from __future__ import annotations
-
 import ipaddress
 import itertools
 import os

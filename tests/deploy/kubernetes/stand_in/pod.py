@@ -1,7 +1,5 @@
 """Takes one scheduled pod through its life, and reports its status, as a kubelet would."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import time

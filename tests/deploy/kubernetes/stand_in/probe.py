@@ -1,7 +1,5 @@
 """The readiness or liveness probe of a running container."""
 
-from __future__ import annotations
-
 import http.client
 import time
 from contextlib import closing

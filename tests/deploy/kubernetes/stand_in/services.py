@@ -1,7 +1,5 @@
 """Plays kube-proxy and the cloud's load balancers. The real controller decides which pods a service leads to."""
 
-from __future__ import annotations
-
 import ipaddress
 import random
 import socket

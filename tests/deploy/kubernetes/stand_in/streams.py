@@ -1,7 +1,5 @@
 """Answers the API server's requests for `kubectl logs` and `kubectl exec`."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

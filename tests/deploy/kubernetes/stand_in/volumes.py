@@ -1,7 +1,5 @@
 """Prepares the folders of a pod's volumes, with the owners, modes and links that a kubelet gives them."""
 
-from __future__ import annotations
-
 import base64
 import itertools
 import os

@@ -141,7 +141,7 @@ async fn read_topic(client: Client, topic: usize, state: Arc<RunState>) {
 /// client configured with the address of a single node.
 async fn read_at_random(clients: Clients, state: Arc<RunState>) {
     let mut random = SmallRng::seed_from_u64(state.seed);
-    for number in 0.. {
+    for number in 0..=u32::MAX {
         sleep(RANDOM_START_INTERVAL).await;
         let partitions: Vec<TestPartition> = TestPartition::all().collect();
         let partition = partitions[random.random_range(0..partitions.len())];

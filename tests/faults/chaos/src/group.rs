@@ -114,7 +114,7 @@ impl Group {
                 "was paused".to_owned()
             }
             MemberFault::Isolate => {
-                let reachable = Some(node).filter(|_| fault.kind != FaultKind::Member);
+                let reachable = (fault.kind != FaultKind::Member).then_some(node);
                 let others = NODES.into_iter().filter(|other| Some(*other) != reachable);
                 network.cut(Party::Member(number), &Cuts::between(others.map(Party::Node)))?;
                 reachable.map_or("reached no node".to_owned(), |node| format!("reached only node {node}"))

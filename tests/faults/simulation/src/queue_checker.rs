@@ -114,7 +114,7 @@ impl QueueChecker {
     /// Registers the outcome that a worker is about to report. `returned_for` is the delay of a returned message, and
     /// `None` for a finished one.
     pub(crate) fn reporting(&self, worker: &str, message: (Offset, RecordId), returned_for: Option<Duration>) {
-        let not_before = |delay: Duration| Some(now() + delay).filter(|_| self.has_right_clocks);
+        let not_before = |delay: Duration| self.has_right_clocks.then(|| now() + delay);
         let returned = |delay| MessageOutcome::Returned { not_before: not_before(delay) };
         let outcome = returned_for.map_or(MessageOutcome::Finished, returned);
         self.queue.lock().reporting(worker, message, outcome, now());

@@ -45,7 +45,7 @@ impl Trace {
     /// Returns an FNV-1a hash of all lines, for comparing traces.
     pub(crate) fn hash(&self) -> u64 {
         let lines = self.lines.lock();
-        let bytes = lines.iter().flat_map(|line| line.bytes().chain([b'\n']));
+        let bytes = lines.iter().flat_map(|line| line.bytes().chain(*b"\n"));
         bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
         })

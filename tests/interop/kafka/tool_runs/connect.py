@@ -1,7 +1,5 @@
 """Kafka Connect in distributed mode: one connector reads a file into a topic, another one writes the topic to a second file."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness import free_ports

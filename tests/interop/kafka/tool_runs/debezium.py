@@ -1,7 +1,5 @@
 """Debezium copies the changes of a PostgreSQL table to a compacted topic. After a pass, the topic must equal the table."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Faust: a worker counts lines in a table, with a changelog in a topic."""
 
-from __future__ import annotations
-
 from harness import python_with
 
 from .stage import HERE, Stage, absent, keyed

@@ -1,7 +1,5 @@
 """Flink copies a topic with its exactly-once sink, which commits a transaction after each checkpoint."""
 
-from __future__ import annotations
-
 from .stage import HERE, Stage, absent, keyed, maven_jars, require_once
 
 INPUT, OUTPUT = "flink-input", "flink-output"

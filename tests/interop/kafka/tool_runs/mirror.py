@@ -1,7 +1,5 @@
 """MirrorMaker 2: copies a topic from Apache Kafka to Highwater, together with the offsets of a consumer group."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness import Failure, Program, free_ports

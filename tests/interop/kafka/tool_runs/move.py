@@ -3,8 +3,6 @@
 The command logs in over TLS with SCRAM, and is killed again and again. Seven clients then read topics with gaps.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path

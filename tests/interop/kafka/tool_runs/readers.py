@@ -3,8 +3,6 @@
 The programs in readers/ take a broker, the end offset and a list of topics. They print `topic start offset key` for each record.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sys

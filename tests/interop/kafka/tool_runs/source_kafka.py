@@ -1,7 +1,5 @@
 """The Kafka from which `move` copies: one broker with access rules, and a listener with TLS and SCRAM."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from harness import free_ports

@@ -1,7 +1,5 @@
 """What the run of one tool needs: programs, and lines that pass through the tool while programs are killed."""
 
-from __future__ import annotations
-
 import functools
 import http.client
 import json

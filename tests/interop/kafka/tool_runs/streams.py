@@ -1,7 +1,5 @@
 """Kafka Streams: two instances of a program count words. Its counts are in local stores, with a changelog in a topic."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Builds librdkafka once, for its own tests and for the clients that wrap it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Gets the source of a crate through Cargo."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import tempfile

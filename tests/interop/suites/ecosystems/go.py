@@ -1,7 +1,5 @@
 """Builds and runs the tests of a Go module."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

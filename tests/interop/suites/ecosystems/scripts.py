@@ -1,7 +1,5 @@
 """Shell scripts that tests call, such as those of a Kafka distribution."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """AMQPStorm's tests of RabbitMQ's management API, from its source distribution."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

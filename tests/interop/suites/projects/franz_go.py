@@ -1,7 +1,5 @@
 """The tests of franz-go's client package, from the files that use a broker."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from harness import installed

@@ -1,7 +1,5 @@
 """The tests of kafka-go's main package. Its tests with and without a broker share files, so all of them run."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The integration tests of kafka-python, from its source distribution."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

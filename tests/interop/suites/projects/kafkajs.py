@@ -1,7 +1,5 @@
 """The tests of KafkaJS, from the files that use a broker. They come from its repository, because its npm package lacks them."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

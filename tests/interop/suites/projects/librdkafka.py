@@ -1,7 +1,5 @@
 """The tests of librdkafka that use a broker."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The end-to-end tests of node-rdkafka, from its npm package."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

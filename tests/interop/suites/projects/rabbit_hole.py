@@ -1,7 +1,5 @@
 """The tests of rabbit-hole, the Go client of RabbitMQ's management API on which the Terraform provider is built."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

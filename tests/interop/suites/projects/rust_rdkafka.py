@@ -1,7 +1,5 @@
 """The integration tests of rust-rdkafka, from the crate rdkafka."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The functional tests of Sarama. They reach five nodes through Toxiproxy, with which they delay and cut connections."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from pathlib import Path

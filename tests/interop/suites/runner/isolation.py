@@ -4,8 +4,6 @@ Its network has only the loopback interface, so the suite finds its fixed ports 
 all processes of the suite when the first one ends.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """One process of a suite. A test that crashes or hangs affects only its own job."""
 
-from __future__ import annotations
-
 import contextlib
 import enum
 import os

@@ -1,7 +1,5 @@
 """A broker on RabbitMQ's ports, with logins and the management API: Highwater, or RabbitMQ itself for comparison."""
 
-from __future__ import annotations
-
 import json
 import os
 import tomllib

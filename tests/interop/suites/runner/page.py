@@ -1,7 +1,5 @@
 """Writes the results of a suite into the two tables of its page, and keeps the rows of the other suites."""
 
-from __future__ import annotations
-
 import fcntl
 from collections import Counter, defaultdict
 

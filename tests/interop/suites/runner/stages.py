@@ -1,7 +1,5 @@
 """The first process in a suite's namespaces: runs the stages, and writes logs and results to its working directory."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """How a file in projects/ describes its suite: a suite has stages, a stage has jobs, and a job reports tests."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -5,3 +5,11 @@
 //!
 //! These features add items that a node never calls. `test-util` also makes tokio take a lock when its timer reads the
 //! clock. `cargo install` and builds with `-p highwater`, such as the packages, have none of them.
+
+// Otherwise, cargo warns that these dependencies are unused.
+use num_traits as _;
+use rand as _;
+use regex_syntax as _;
+use serde as _;
+use tokio as _;
+use zerocopy as _;

@@ -198,7 +198,7 @@ impl Cleaner {
     async fn erase(&self, partitions: Vec<Partition>) {
         let due = partitions.iter().filter_map(|partition| {
             let (goal, status) = (partition.compaction_goals().erase_below, partition.log().history().status());
-            let below = Some(goal).filter(|_| status.erased_below < goal && goal <= status.clean_below);
+            let below = (status.erased_below < goal && goal <= status.clean_below).then_some(goal);
             let keys_below = Some(status.keys_removed_below).filter(|below| status.keys_erased_below < *below);
             below
                 .or(keys_below)

@@ -182,7 +182,7 @@ fn nested(outer: &Message, index: usize, entries: Option<MapEntries>) -> impl It
         (None, Some(MapEntries::Counted)) => index.checked_sub(outer.map_count).map_or(0..0, |it| it..it + 1),
         (None, None) => index.saturating_sub(outer.map_count)..index.min(outer.nested.len()),
     };
-    let skipped = Some(index).filter(|_| entries != Some(MapEntries::Counted) && !counted.contains(&index));
+    let skipped = (entries != Some(MapEntries::Counted) && !counted.contains(&index)).then_some(index);
     skipped.into_iter().chain(counted.rev()).filter_map(|position| outer.nested.get(position).copied())
 }
 

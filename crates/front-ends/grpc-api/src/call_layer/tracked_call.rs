@@ -113,6 +113,7 @@ impl TrackedCall {
     }
 
     /// Runs all the work of the call, and ends it.
+    #[expect(clippy::result_large_err, reason = "the error is sent to the client as it is")]
     pub(crate) async fn run<T>(
         mut self,
         work: impl Future<Output = Result<T, BrokerError>>,

@@ -56,7 +56,7 @@ pub(super) async fn get(call: Call) -> Outcome {
     let found = look_up(&call).await?;
     let bytes = found.encoded_len();
     let v1::GetSchemaResponse { id, guid, definition, version, last_id: max_id, .. } = found;
-    let subject = Some(subject(&call)?).filter(|_| version.is_some());
+    let subject = version.is_some().then_some(subject(&call)?);
     call.answer(bytes, Found { subject, version, schema: Schema::new(id, guid, definition), max_id }).await
 }
 

@@ -59,6 +59,7 @@ impl ProduceUpstreams {
 
     /// Sends a request to the leader, after all earlier requests. The returned future resolves to the result.
     /// `permit` is held until HTTP/2 has accepted the request.
+    #[expect(clippy::result_large_err, reason = "the error is sent to the client as it is")]
     pub(crate) fn send(
         &mut self,
         leader: &LeaderHint,

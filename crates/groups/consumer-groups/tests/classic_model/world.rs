@@ -115,12 +115,12 @@ impl World {
             let owned = client.owned.iter().filter(|_| faults.commits > 0);
             events.extend(owned.map(|partition| Event::Commit(member, *partition)));
         }
-        for number in 0..self.messages.len() {
+        for (number, message) in self.messages.iter().enumerate() {
             events.push(Event::Deliver(number));
             events.extend((faults.losses > 0).then_some(Event::Lose(number)));
             // Only commits can arrive twice, because clients resend a commit that gets no response. The
             // connection itself never duplicates a message.
-            let can_double = faults.doubles > 0 && self.messages[number].is_commit();
+            let can_double = faults.doubles > 0 && message.is_commit();
             events.extend(can_double.then_some(Event::Double(number)));
         }
         events.extend((faults.ticks > 0).then_some(Event::Tick));

@@ -202,7 +202,7 @@ impl World {
     fn taken(&mut self, consumer: usize, capacity: usize, taken: Decision<Vec<ShareDelivery>>) {
         let session = Session { capacity, until: self.cluster.uptime + SESSION_TIMEOUT };
         let is_known = self.model.sessions[consumer].is_some();
-        self.model.sessions[consumer] = Some(session).filter(|_| is_known);
+        self.model.sessions[consumer] = is_known.then_some(session);
         self.compare(&taken, Some(consumer));
         assert_eq!(taken.answer.is_ok(), is_known, "consumer {consumer}: {:?}", taken.answer);
         match taken.answer {

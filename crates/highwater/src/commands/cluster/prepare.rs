@@ -42,8 +42,8 @@ const DATA_DIR: &str = "/var/lib/highwater";
 ))]
 #[command(group = ArgGroup::new("named").args(["hosts", "kubernetes"]))]
 pub(crate) struct PrepareArgs {
-    /// Host name or IP address of each node. The node's first port is 7400 unless you specify another one. The
-    /// node also uses the next two ports, or the next four if you specify the first one
+    /// Host name or IP address of each node. By default, the node uses the ports 7400 to 7402, and the usual ports of
+    /// Kafka and RabbitMQ. With HOST:PORT, the node uses PORT to PORT+4 instead
     #[arg(value_name = "HOST[:PORT]", required_unless_present_any = ["renew", "admin", "kubernetes", "remove", "also_profile"])]
     hosts: Vec<String>,
     /// Prepare the pods of this release of the Helm chart instead, and write their Secret to secret.yaml

@@ -4,7 +4,6 @@
 
 mod payments;
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use highwater_cli::error::CliError;
@@ -25,9 +24,9 @@ const FIRST_ORDERS: u64 = 150;
 const RESTART_PAUSE: Duration = Duration::from_secs(5);
 
 /// Runs the shop if it `is_wanted`. Starts it again after an error, because people try out deleting things.
-pub(super) async fn run(is_wanted: bool, servers: Vec<String>) -> Infallible {
+pub(super) async fn run(is_wanted: bool, servers: Vec<String>) -> ! {
     if !is_wanted {
-        return std::future::pending().await;
+        std::future::pending::<()>().await;
     }
     loop {
         let Err(error) = run_shop(&servers).await;
@@ -36,7 +35,7 @@ pub(super) async fn run(is_wanted: bool, servers: Vec<String>) -> Infallible {
     }
 }
 
-async fn run_shop(servers: &[String]) -> Result<Infallible, CliError> {
+async fn run_shop(servers: &[String]) -> Result<!, CliError> {
     let client = Client::connect(servers)?;
     let admin = client.admin();
     for (name, partitions, policy) in
@@ -72,7 +71,7 @@ fn below(end: u64) -> u64 {
     SystemRandom.next_u64() % end
 }
 
-async fn sell(client: &Client) -> Result<Infallible, ClientError> {
+async fn sell(client: &Client) -> Result<!, ClientError> {
     let (producer, emails, began) =
         (client.producer(ProducerConfig::default())?, client.queue("emails"), Instant::now());
     let mut number = 0_u64;
@@ -103,7 +102,7 @@ async fn sell(client: &Client) -> Result<Infallible, ClientError> {
     }
 }
 
-async fn consume(client: &Client, group: &str, topic: &str, work: Duration) -> Result<Infallible, ClientError> {
+async fn consume(client: &Client, group: &str, topic: &str, work: Duration) -> Result<!, ClientError> {
     let config =
         GroupConsumerConfig { client_id: format!("{group}-1"), ..GroupConsumerConfig::new(group, [topic]) };
     let mut consumer = client.group_consumer(config, ())?;
@@ -113,7 +112,7 @@ async fn consume(client: &Client, group: &str, topic: &str, work: Duration) -> R
     }
 }
 
-async fn send_emails(client: &Client) -> Result<Infallible, ClientError> {
+async fn send_emails(client: &Client) -> Result<!, ClientError> {
     let mut emails = client.queue("emails").consumer(3);
     loop {
         let email = emails.next().await?;

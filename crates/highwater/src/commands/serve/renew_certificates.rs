@@ -1,6 +1,5 @@
 //! Reloads the certificates of a starting or running node when its configuration contains new ones.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use highwater_server::{NodeCertificates, Reloaded};
@@ -23,8 +22,8 @@ pub(super) async fn renew_certificates(
     certificates: Option<NodeCertificates>,
     args: &ServeArgs,
     mut hangup: Signal,
-) -> Infallible {
-    let Some(certificates) = certificates else { return std::future::pending().await };
+) -> ! {
+    let Some(certificates) = certificates else { std::future::pending().await };
     let mut checks = interval(CHECK_INTERVAL);
     let mut has_moved = None;
     let (mut problem, mut warned) = (None, None::<Instant>);

@@ -94,7 +94,8 @@ impl BlockIndex {
     pub fn decode(bytes: &[u8], crc: u32, file_size: u64) -> Option<Self> {
         let mut blocks = Vec::with_capacity(bytes.len() / ENTRY_LEN);
         let mut start = 0;
-        for mut entry in bytes.chunks_exact(ENTRY_LEN) {
+        for entry in bytes.as_chunks::<ENTRY_LEN>().0 {
+            let mut entry = &entry[..];
             let next = Offset(entry.get_i64_le());
             let end = entry.get_u64_le();
             if end <= start {

@@ -31,7 +31,7 @@ pub enum PartitionCommand {
         #[arg(long, value_name = "NODE")]
         to: u64,
     },
-    /// Make a partition continue from its most up-to-date replica, after a majority of its replicas is lost
+    /// Make a partition continue from its most up-to-date replica, after half or more of its replicas are lost
     #[command(after_help = examples!("highwater partition recover orders-0"))]
     Recover {
         /// The partition in the form TOPIC-N, such as orders-0

@@ -78,7 +78,7 @@ fn nodes_are_listed_and_described() {
 #[test]
 fn a_partition_shows_lagging_damaged_and_leaving_replicas() {
     play("partition", "partition", |partition: PartitionView, screen| {
-        let full = partition.render("orders-0", Some("").filter(|_| false), screen);
+        let full = partition.render("orders-0", None, screen);
         format!("{}\n{full}", partition_table(&[partition]).render_on(screen))
     });
 }

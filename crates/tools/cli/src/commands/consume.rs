@@ -102,7 +102,8 @@ pub struct ConsumeArgs {
     /// reason on stderr, or in the object with --format json
     #[arg(long)]
     decode: bool,
-    /// With --decode: whether the producer counts the entries of maps in the index of a nested Protobuf message
+    /// With --decode: how the producer numbers nested Protobuf messages. Serializers differ in whether they count the
+    /// entry types of maps
     /// [default: such a record is not decoded if it fits several messages]
     #[arg(long, value_enum, value_name = "HOW", requires = "decode")]
     map_entries: Option<MapEntriesArg>,

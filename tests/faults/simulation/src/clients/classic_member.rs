@@ -62,7 +62,7 @@ pub(crate) async fn run(shared: Arc<Shared>, number: u32, restarts: u32) {
     let network = shared.network(Arc::new(shared.chance(&format!("{name} network"))));
     let client = shared.client(&name);
     shared.reach(Phase::Load).await;
-    for membership in 0.. {
+    for membership in 0..=u64::MAX {
         let member = Member {
             shared: &shared,
             chance: &chance,

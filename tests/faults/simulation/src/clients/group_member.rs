@@ -83,7 +83,7 @@ pub(crate) async fn run(shared: Arc<Shared>, number: u32, restarts: u32) {
     let chance = shared.chance(&format!("{name} {restarts}"));
     let client = shared.client(&format!("{name} {restarts}"));
     shared.reach(Phase::Load).await;
-    for membership in 0.. {
+    for membership in 0..=u64::MAX {
         let member = format!("{name}.{restarts}.{membership}");
         let stays = Duration::from_millis(chance.within(500..8000));
         match one_membership(&shared, &client, (&member, &chance), stays).await {

@@ -167,9 +167,11 @@ impl Session {
         match listed {
             Ok(listed) => listed
                 .results
-                .chunks_exact(PLACES.len())
-                .map(|pair| {
-                    (pair[0].partition, found(&pair[0]).and_then(|start| Ok((start, found(&pair[1])?))))
+                .as_chunks::<{ PLACES.len() }>()
+                .0
+                .iter()
+                .map(|[first, last]| {
+                    (first.partition, found(first).and_then(|start| Ok((start, found(last)?))))
                 })
                 .collect(),
             Err(error) => {

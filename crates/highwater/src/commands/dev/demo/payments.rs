@@ -1,6 +1,5 @@
 //! The demo's topic with a schema: payments in Avro, from an old and a new version of the checkout.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use highwater_cli::error::CliError;
@@ -21,7 +20,7 @@ const FIRST_FIELDS: &str = r#"
     {"name": "method", "type": {"type": "enum", "name": "Method", "symbols": ["CARD", "INVOICE", "VOUCHER"]}}"#;
 const ADDED_FIELD: &str = r#"{"name": "currency", "type": "string", "default": "EUR", "doc": "ISO 4217"}"#;
 
-pub(super) async fn run(client: &Client) -> Result<Infallible, CliError> {
+pub(super) async fn run(client: &Client) -> Result<!, CliError> {
     let admin = client.admin();
     let old = register(&admin, FIRST_FIELDS).await?;
     let new = register(&admin, &format!("{FIRST_FIELDS}, {ADDED_FIELD}")).await?;

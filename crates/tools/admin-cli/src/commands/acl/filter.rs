@@ -13,7 +13,7 @@ use super::Operation;
     "highwater acl list --topic orders --operation write      # who may write to it?",
 ))]
 pub struct Filter {
-    /// List only the rules for this user, subject or group, and those for everyone
+    /// List only the rules for this user, certificate subject or login group, and those for everyone
     #[arg(long)]
     user: Option<String>,
     /// List only the rules that name this operation, or all operations

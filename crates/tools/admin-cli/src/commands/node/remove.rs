@@ -17,7 +17,7 @@ pub struct RemoveArgs {
     /// Id of the node
     #[arg(value_name = "NODE")]
     node: u64,
-    /// Remove the node even if it is running and not drained. Nodes that still hold replicas cannot be removed
+    /// Remove a running node without `node drain`. The node must have no replicas even so
     #[arg(long)]
     force: bool,
     /// Do not ask for confirmation

@@ -29,10 +29,10 @@ pub(crate) struct AlterArgs {
     /// From now on, delete messages that cannot be processed
     #[arg(long, group = "change", conflicts_with = "dead_letter_queue")]
     no_dead_letter_queue: bool,
-    /// Reject a message that was returned to the queue more often than this; none for no limit
+    /// Dead-letter a message that was returned to the queue more often than this; none for no limit
     #[arg(long, group = "change", value_name = "N", value_parser = or_none(str::parse::<u32>))]
     delivery_limit: Option<Limit<u32>>,
-    /// Reject messages that are older than this (for example, 1h); none for no limit
+    /// Dead-letter messages that are older than this (for example, 1h); none for no limit
     #[arg(long, group = "change", value_name = "DURATION", value_parser = or_none(parse_duration))]
     message_ttl: Option<Limit<Duration>>,
     /// Maximum number of messages that wait for a consumer; none for no limit

@@ -25,10 +25,11 @@ pub(crate) struct CreateArgs {
     /// exist
     #[arg(long, value_name = "QUEUE")]
     dead_letter_queue: Option<String>,
-    /// Reject a message that was returned to the queue more often than this, for example because its consumers crashed
+    /// Dead-letter a message that was returned to the queue more often than this, for example because its consumers
+    /// crashed
     #[arg(long, value_name = "N")]
     delivery_limit: Option<u32>,
-    /// Reject messages that are older than this (for example, 1h)
+    /// Dead-letter messages that are older than this (for example, 1h)
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     message_ttl: Option<Duration>,
     /// Maximum number of messages that wait for a consumer

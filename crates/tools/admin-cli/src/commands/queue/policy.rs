@@ -49,10 +49,10 @@ pub(crate) struct SetArgs {
     /// Keep messages that cannot be processed in this queue. It is created if it does not exist
     #[arg(long, group = "settings", value_name = "QUEUE")]
     dead_letter_queue: Option<String>,
-    /// Reject a message that was returned to the queue more often than this
+    /// Dead-letter a message that was returned to the queue more often than this
     #[arg(long, group = "settings", value_name = "N")]
     delivery_limit: Option<u32>,
-    /// Reject messages that are older than this (for example, 1h)
+    /// Dead-letter messages that are older than this (for example, 1h)
     #[arg(long, group = "settings", value_name = "DURATION", value_parser = parse_duration)]
     message_ttl: Option<Duration>,
     /// Maximum number of messages that wait for a consumer, in each queue

@@ -21,7 +21,7 @@ impl PayloadGenerator {
     pub(super) fn new(value_bytes: usize, random: &dyn Random) -> Self {
         let mut pool = vec![0; POOL_BYTES_MIN.max(value_bytes).next_multiple_of(2 * FILLER.len())];
         random.fill(&mut pool);
-        for piece in pool.chunks_exact_mut(2 * FILLER.len()) {
+        for piece in pool.as_chunks_mut::<{ 2 * FILLER.len() }>().0 {
             piece[FILLER.len()..].copy_from_slice(FILLER);
         }
         Self { pool: Bytes::from(pool), value_bytes, at: 0 }

@@ -1,5 +1,5 @@
 //! What the driver reads and prints.
-#![expect(clippy::print_stdout, reason = "the scenarios read standard output")]
+#![allow(clippy::print_stdout, reason = "the scenarios read standard output")]
 
 use std::fmt::Display;
 

@@ -268,7 +268,7 @@ impl<'a> Writer<'a> {
         let partition = keys.partition_of(&key_bytes(key));
         let names = std::iter::repeat_with(|| Bytes::from(chance.below(FILLER_KEYS).to_string()));
         let record = |name| NewRecord {
-            key: Some(name).filter(|_| keys.settings.cleanup != Cleanup::Nothing || !chance.one_in(10)),
+            key: (keys.settings.cleanup != Cleanup::Nothing || !chance.one_in(10)).then_some(name),
             value: Some(Bytes::new()),
             partition: Some(partition),
             ..Default::default()
