@@ -80,7 +80,7 @@ pub enum DecodeError {
         reason: Malformed,
     },
     /// A message is larger than the server allows.
-    #[error("message size {bytes} is larger than max size {max}")]
+    #[error("message size {bytes} is larger than configured max size {max}")]
     MessageTooLarge {
         /// Method that the message belongs to.
         method: MethodId,

@@ -58,7 +58,8 @@ fn difference(property: &str, requested: &str, current: &str) -> String {
     let typed = |value: &str| {
         let kind = match value {
             "true" | "false" => "bool",
-            _ if value.parse::<i64>().is_ok() => "signedint",
+            _ if value.parse::<i32>().is_ok() => "signedint",
+            _ if value.parse::<i64>().is_ok() => "long",
             _ => "longstr",
         };
         format!("the value '{value}' of type '{kind}'")

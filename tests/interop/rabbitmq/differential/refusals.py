@@ -72,6 +72,10 @@ REQUESTS: dict[str, Request] = {
     "queue of another connection": lambda channel: channel.basic_get("private"),
     "exclusive declaration of a shared queue": lambda channel: channel.queue_declare("jobs", durable=True, exclusive=True),
     "consumer beside an exclusive one": consume("taken"),
+    "get from a stream": lambda channel: channel.basic_get("events"),
+    "purge of a stream": lambda channel: channel.queue_purge("events"),
+    "stream without acknowledgements": lambda channel: (channel.basic_qos(prefetch_count=1), consume("events", auto_ack=True)(channel)),
+    "stream without a prefetch": consume("events"),
     "rule of a headers binding": lambda channel: channel.queue_bind("jobs", "amq.headers", arguments={"x-match": "some"}),
     "expiration": publish("", expiration="soon"),
     "copies": publish("", headers={"CC": "jobs"}),
@@ -102,6 +106,7 @@ def refusals(broker: Broker) -> dict[str, str]:
         owner.exchange_declare("inner", internal=True)
         for request in [declare("jobs"), declare("taken"), declare("short", message_ttl=1000), consume("taken", exclusive=True), publish("")]:
             request(owner)
+        declare("events", queue_type="stream")(owner)
         owner.queue_declare("private", exclusive=True)
         owner.queue_bind("jobs", "control")
 

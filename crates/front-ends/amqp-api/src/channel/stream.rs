@@ -24,7 +24,8 @@ pub(super) fn selection(
         return Err(Exception::new(ReplyCode::PreconditionFailed, reason));
     }
     if consume.no_ack {
-        refuse_stream(stream, "automatic acknowledgement")?;
+        let reason = format!("automatic acknowledgement not supported by {}", described(stream));
+        return Err(Exception::new(ReplyCode::NotImplemented, reason));
     }
     if consume.arguments.get(PRIORITY).is_some() {
         return Err(invalid(PRIORITY, "absent, because each consumer of a stream gets all messages"));
@@ -32,12 +33,14 @@ pub(super) fn selection(
     Ok((start(&consume.arguments)?, filter(&consume.arguments)?))
 }
 
-/// Returns RabbitMQ's error if the queue is a stream.
+/// Returns RabbitMQ's error, with its doubled word, if the queue is a stream.
 pub(super) fn refuse_stream(queue: &Queue, feature: &str) -> Result<(), Exception> {
     if !queue.is_stream() {
         return Ok(());
     }
-    Err(Exception::new(ReplyCode::NotImplemented, format!("{feature} not supported by {}", described(queue))))
+    let reason =
+        format!("{feature} not supported by stream queues queue '{}' in vhost '{}'", queue.name, queue.host);
+    Err(Exception::new(ReplyCode::NotImplemented, reason))
 }
 
 fn described(stream: &Queue) -> String {
