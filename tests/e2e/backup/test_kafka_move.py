@@ -208,6 +208,16 @@ def test_the_defaults_of_the_new_cluster_do_not_replace_the_moved_settings(direc
     assert re.search(r"message.timestamp.type +CreateTime", nodes.run("topic describe orders"))
 
 
+def test_the_dry_run_warns_if_transactions_would_have_less_time(directory, start):
+    kafka, nodes = start(""), start(directory.url)
+    kafka.create_topic("orders", 1)
+    kafka.run("cluster set transaction.max.timeout.ms=7200000")
+    advice = "cluster set transaction.max.timeout.ms=7200000"
+    assert any(advice in warning for warning in nodes.json(move(kafka, directory, "--dry-run"))["warnings"])
+    nodes.run(advice)
+    assert not any("transaction" in warning for warning in nodes.json(move(kafka, directory, "--dry-run"))["warnings"])
+
+
 def test_the_dry_run_counts_the_rules_and_sees_a_group_that_runs_in_highwater(directory, start, tmp_path):
     kafka, nodes = start(""), start(directory.url)
     for cluster, topic in [(kafka, "orders"), (nodes, "own")]:

@@ -22,7 +22,7 @@ use crate::kafka::Kafka;
 use crate::pass::Pass;
 use crate::survey::{Partition, Survey};
 use crate::verify::Compared;
-use crate::{Choice, MoveError, Source, quotas};
+use crate::{Choice, MoveError, Source, quotas, settings};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Outlasts the restart of a broker. The time begins anew whenever an attempt has copied or compared something.
@@ -297,6 +297,7 @@ impl Mover {
         let quotas = quotas::read(kafka, &mut report.warnings).await?;
         report.warnings.extend(groups.warnings.drain(..).chain(rules.warnings.drain(..)));
         report.warnings.extend(users_without_password(kafka, &admin).await?);
+        report.warnings.extend(settings::shorter_transactions(kafka, &admin).await?);
         [report.groups, report.rules, report.quotas] =
             [groups.all.len(), rules.all.len(), quotas.len()].map(|it| it as u64);
         Ok(Belongings { groups, rules, quotas })

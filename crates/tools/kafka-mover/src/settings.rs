@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_client::Admin;
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResponse,
 };
 use highwater_types::ConfigOverrides;
+use highwater_types::dynamic_settings::TRANSACTION_TIMEOUT_MAX;
 use highwater_types::topic_config::Setting;
 
 use crate::MoveError;
@@ -18,6 +20,8 @@ const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const SET_FOR_TOPIC: i8 = 1;
 const DEFAULT: i8 = 5;
+/// Kafka's default, which is assumed if Kafka does not show the setting.
+const DEFAULT_TRANSACTION_TIMEOUT_MAX_MS: u32 = 900_000;
 /// Each topic has about 35 settings.
 const TOPICS_PER_REQUEST: usize = 500;
 /// These say how Kafka replicates and tiers, which Highwater does in its own way.
@@ -132,6 +136,25 @@ pub(crate) async fn of_a_broker(kafka: &Kafka) -> Result<BTreeMap<String, Option
         settings.extend(result.configs.into_iter().map(|entry| (entry.name, entry.value)));
     }
     Ok(settings)
+}
+
+/// Returns a warning if Highwater would refuse a transactional producer that Kafka accepts.
+pub(crate) async fn shorter_transactions(kafka: &Kafka, admin: &Admin) -> Result<Option<String>, MoveError> {
+    let name = TRANSACTION_TIMEOUT_MAX.name;
+    let of_kafka = match of_a_broker(kafka).await {
+        Ok(mut settings) => settings.remove(name).flatten().and_then(|value| value.parse().ok()),
+        // A move needs no right to see a broker's settings.
+        Err(error @ MoveError::Kafka { .. }) if !error.is_passing() => None,
+        Err(error) => return Err(error),
+    };
+    let of_kafka = of_kafka.unwrap_or(DEFAULT_TRANSACTION_TIMEOUT_MAX_MS);
+    let own = admin.cluster_settings().await?.into_iter().find(|setting| setting.name == name);
+    Ok(own.and_then(|own| own.value.parse::<u32>().ok()).filter(|own| *own < of_kafka).map(|own| {
+        format!(
+            "Highwater would refuse producers whose transactions may last longer than {own} ms: to allow what Kafka \
+             does, run `highwater cluster set {name}={of_kafka}`"
+        )
+    }))
 }
 
 fn request(resource_type: i8, names: &[String]) -> DescribeConfigsRequest {
