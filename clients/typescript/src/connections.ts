@@ -137,10 +137,8 @@ export class Connections {
         this.closed.throwIfAborted();
         let client = this.#clients.get(address);
         if (!client) {
-            client = new Client(`${SCHEME}:${address}`, this.#profile.credentials, {
-                ...OPTIONS,
-                [CLOSED]: this.closed,
-            });
+            const [credentials, tls] = this.#profile.security(address);
+            client = new Client(`${SCHEME}:${address}`, credentials, { ...OPTIONS, ...tls, [CLOSED]: this.closed });
             this.#clients.set(address, client);
         }
         return client;

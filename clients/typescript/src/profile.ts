@@ -1,8 +1,10 @@
 // Finds the addresses, certificates and login of a cluster, as the command line does.
 
 import { readFileSync, statSync } from "node:fs";
+import { isIP } from "node:net";
 import { dirname, resolve } from "node:path";
-import { credentials, Metadata, type ChannelCredentials } from "@grpc/grpc-js";
+import { checkServerIdentity, createSecureContext, type SecureContext } from "node:tls";
+import { credentials, Metadata, type ChannelCredentials, type ChannelOptions } from "@grpc/grpc-js";
 import { parse, TomlError } from "smol-toml";
 import { InvalidProfile } from "./errors.js";
 
@@ -16,7 +18,7 @@ type Table = { servers: string[] } & { [name in (typeof TEXTS)[number]]?: string
 
 export class Profile {
     servers = ["127.0.0.1"];
-    credentials: ChannelCredentials = credentials.createInsecure();
+    #tls: SecureContext | undefined;
     #authorization = "";
     #tokenFile = "";
     #tokenReadAt = 0;
@@ -37,6 +39,17 @@ export class Profile {
             throw new TypeError("give the servers as HOST:PORT, without a scheme; TLS comes from a profile");
         }
         this.servers = names.map((name) => (name.includes(":") && !name.endsWith("]") ? name : `${name}:${PORT}`));
+    }
+
+    /** Returns how to secure a channel to `HOST:PORT`. */
+    security(address: string): [ChannelCredentials, ChannelOptions] {
+        if (!this.#tls) return [credentials.createInsecure(), {}];
+        const host = address.slice(0, address.lastIndexOf(":")).replace(/^\[(.*)\]$/, "$1");
+        const checked = credentials.createFromSecureContext(this.#tls, {
+            checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
+        });
+        // grpc-js sends the host as the server's name, and Node.js refuses an IP address there.
+        return [checked, isIP(host) ? { "grpc.ssl_target_name_override": "highwater.invalid" } : {}];
     }
 
     /** Returns the headers of a call. */
@@ -63,7 +76,7 @@ export class Profile {
             const [ca, key, certificate] = [table.ca, table.key, table.certificate].map((each) =>
                 pem(each, dirname(path)),
             );
-            this.credentials = credentials.createSsl(ca, key, certificate);
+            this.#tls = createSecureContext({ ca, key, cert: certificate });
         }
         if (table.user !== undefined) {
             this.#authorization = `Basic ${Buffer.from(`${table.user}:${table.password}`).toString("base64")}`;
