@@ -77,6 +77,8 @@ func (r retrier) Invoke(ctx context.Context, method string, request, response an
 	for pause := pauseMin; limited.Err() == nil; pause = min(2*pause, pauseMax) {
 		address, isTrusted, count := r.nodes.choose()
 		dueAt := time.Now().Add(extra)
+		deadline, _ := limited.Deadline()
+		isCutShort := time.Until(deadline) < attempt
 		var failure *Error
 		if !isTrusted {
 			failure = r.verify(limited, address)
@@ -92,8 +94,12 @@ func (r retrier) Invoke(ctx context.Context, method string, request, response an
 			r.nodes.noteAnswer(address)
 			return failure
 		}
-		last, problems[address] = failure, fmt.Sprintf("%s: %v", address, failure)
+		last = failure
 		isTimeout := failure.status.Code() == codes.DeadlineExceeded
+		// The timeout of a last, short attempt would hide the cause.
+		if !isCutShort || !isTimeout || problems[address] == "" {
+			problems[address] = fmt.Sprintf("%s: %v", address, failure)
+		}
 		if r.isNodeAtFault(ctx, address, dueAt, isTimeout) {
 			r.nodes.moveOn(address)
 			r.nodes.report(ctx, began.Add(extra), "call", name, "node", address, "error", failure)

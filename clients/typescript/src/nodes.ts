@@ -80,6 +80,7 @@ export class Nodes {
         attemptMs = Math.min(attemptMs, timeoutMs / 3);
         for (let pauseMs = PAUSE_MS_MIN, timeouts = 0; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
             const address = this.#current;
+            const isCutShort = leftMs() < attemptMs;
             try {
                 if (!this.#isTrusted) await this.#verify(address, signal);
                 const response = await over.call(
@@ -92,7 +93,10 @@ export class Nodes {
                 return fromBinary<O>(method.output, response);
             } catch (error) {
                 if (!(error instanceof Unavailable) || signal?.aborted) throw error;
-                problems.set(address, `${address}: ${error.message}`);
+                // The timeout of a last, short attempt would hide the cause.
+                if (!(isCutShort && error.code === "DEADLINE_EXCEEDED" && problems.has(address))) {
+                    problems.set(address, `${address}: ${error.message}`);
+                }
                 this.#moveOn(address);
                 this.#report(
                     `${method.name} at ${address} has failed, and is repeated: ${error.message}`,

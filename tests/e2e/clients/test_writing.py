@@ -1,9 +1,11 @@
 """Writing and reading on a healthy cluster, and the errors of a first program."""
 
 import json
+from contextlib import closing
 
 import pytest
-from harness import DevCluster, free_ports
+from harness import Cluster, DevCluster, free_ports
+from manual.terminal import Operator
 
 from clients.histories import assert_once_and_in_order, numbered
 
@@ -108,3 +110,18 @@ def test_a_profile_brings_tls_and_a_certificate_or_a_password(tmp_path, all_clie
             exposed["HIGHWATER_PROFILE"].chmod(0o644)
             kind, message = drive(cluster, client, "read", "orders", 0, environment=exposed).error()
             assert kind == "InvalidProfile" and "for all to see" not in message, client
+
+
+@pytest.mark.full
+def test_typescript_checks_an_ip_address_against_the_certificate(tmp_path, all_clients, drive):
+    """This client does that itself, because Node.js takes no IP address as the name of a server."""
+    if "typescript" not in all_clients:
+        pytest.skip("npm is not installed")
+    with closing(Operator(tmp_path)) as operator, Cluster(tmp_path / "clients") as cluster:
+        other_address = operator.translate("node-2.example.com:7400")
+        operator.run("highwater cluster prepare node-1.example.com")
+        operator.install(1)
+        operator.start(1, LISTEN_GRPC=other_address)
+        environment = {"HIGHWATER_PROFILE": tmp_path / "highwater-secrets/admin.toml", "HIGHWATER_SERVER": other_address}
+        kind, message = drive(cluster, "typescript", "read", "orders", 0, environment=environment).error()
+        assert kind == "Unavailable" and "ERR_TLS_CERT_ALTNAME_INVALID" in message

@@ -126,14 +126,15 @@ class Nodes:
         deadline, attempt, pause, timeouts = began + timeout + extra, min(attempt, timeout / 3), _PAUSE_SECONDS_MIN, 0
         problems: dict[str, Unavailable] = {}
         while True:
-            address = self._current
+            address, is_cut_short = self._current, deadline - monotonic() < attempt
             try:
                 if not self._is_trusted:
                     await self._verify(address)
                 return await self._attempt(address, method, payload, min(attempt + extra, deadline - monotonic()), over)
             except Unavailable as error:
-                problems.pop(address, None)
-                problems[address] = error
+                earlier = problems.pop(address, error)
+                # The timeout of a last, short attempt would hide the cause.
+                problems[address] = earlier if is_cut_short and error.code == "DEADLINE_EXCEEDED" else error
                 timeouts += error.code == "DEADLINE_EXCEEDED"
                 self._move_on(address)
                 self._report(f"{method.name} at {address} has failed, and is repeated: {error}", began + extra)
