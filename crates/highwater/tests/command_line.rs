@@ -63,8 +63,9 @@ fn commands_time_out_if_no_server_answers() {
 #[test]
 fn json_from_consume_can_be_produced_again() {
     let (_folder, node) = started();
-    node.stdout(&["topic", "create", "a", "--partitions", "3"]);
-    node.stdout(&["topic", "create", "b", "--partitions", "3"]);
+    for topic in ["a", "b"] {
+        node.stdout(&["topic", "create", topic, "--partitions", "3", "--config", "retention.ms=-1"]);
+    }
     let mut input = String::new();
     for number in 0..500 {
         let value = format!(r#""key":"k{}","value":"v{number}","headers":{{"n":"{number}"}}"#, number % 7);

@@ -140,7 +140,8 @@ fn checks_and_the_debug_bundle_tell_the_truth_in_an_outage() {
         "nobody else trusts the authority"
     );
 
-    cluster.admin(&words("topic create orders --partitions 3 --replication-factor 1"));
+    // By default, retention would soon delete the old record.
+    cluster.admin(&words("topic create orders --partitions 3 --replication-factor 1 --config retention.ms=-1"));
     write(&cluster, "old.json", r#"{"value":"a private record","partition":0,"timestamp":1700000000000}"#);
     cluster.admin(&words("produce orders old.json --format json"));
     cluster.admin(&words("group reset billing --topic orders --to earliest --execute"));

@@ -15,7 +15,7 @@ fn run(node: &Node, line: &str) -> String {
 fn with_records() -> (tempfile::TempDir, Node) {
     let (folder, node) = started();
     for (topic, numbers) in [("a", [1, 4, 5]), ("b", [2, 3, 6])] {
-        run(&node, &format!("topic create {topic} --partitions 2"));
+        run(&node, &format!("topic create {topic} --partitions 2 --config retention.ms=-1"));
         let line = |n: i64| {
             let (partition, timestamp) = (n % 2, 1_700_000_000_000 + n);
             format!(

@@ -38,7 +38,7 @@ async fn an_acked_batch_is_read_back_byte_for_byte_also_after_a_restart() {
 #[tokio::test]
 async fn structured_records_come_back_with_their_offsets_keys_and_headers() {
     let node = TestNode::start().await;
-    node.create("orders", 1, &[]).await;
+    node.create("orders", 1, &[("retention.ms", "-1")]).await;
     let record = v1::Record {
         key: Some("k".into()),
         value: Some("v".into()),
