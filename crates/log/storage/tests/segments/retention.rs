@@ -137,12 +137,16 @@ fn a_checkpoint_syncs_only_what_changed() {
     let bed = Bed::sim(1);
     let sim = bed.sim.clone().expect("a simulated disk");
     let (log, mut model) = (bed.create(Offset(0)), Model::new(Offset(0)));
-    fill(&log, &mut model, &mut Rng::new(1), 30);
+    // Uncompressed, so that no library's version decides how full the last segment is.
+    for _ in 0..30 {
+        append(&log, &model.make(&[1], 100, Compression::None)).expect("an append");
+    }
     checkpoint(&log);
-    let before = sim.op_count();
+    let (before, segments) = (sim.op_count(), log.segments().len());
     checkpoint(&log);
     assert_eq!(sim.op_count(), before, "nothing changed");
     append(&log, &model.make(&[1], 1, Compression::None)).expect("an append");
+    assert_eq!(log.segments().len(), segments, "the batch fits into the last segment");
     let before = sim.op_count();
     checkpoint(&log);
     // Seven operations are enough to sync the log file and, if an index entry was added, both index files.
