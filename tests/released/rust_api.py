@@ -26,7 +26,7 @@ RELEASED = ROOT / "tests/released/rust-api.txt"
 EXCEPTIONS = ROOT / "tests/released/rust-api-exceptions.txt"
 CRATES = ("highwater_client", "highwater_server")
 # The version that the toolchain in rust-toolchain.toml writes.
-FORMAT_VERSION = 57
+FORMAT_VERSION = 61
 # The compiler implements these by itself, and programs on a stable toolchain cannot name them.
 UNSTABLE_TRAITS = {"Freeze", "StructuralPartialEq", "UnsafeUnpin"}
 # Types that released signatures call by another name. The old name is still exported, if it ever was.
