@@ -100,9 +100,11 @@ class TestNewCluster:
 def test_the_key_leaves_the_volume_of_the_released_file(project: Project) -> None:
     released = project.folder / "compose.yaml"
     try:
-        released.write_text(run("git", "show", f"{RELEASED_COMMIT}:deploy/compose.yaml", folder=ROOT))
+        text = run("git", "show", f"{RELEASED_COMMIT}:deploy/compose.yaml", folder=ROOT)
     except Failure:
         pytest.skip("this clone lacks the history")
+    # Like a rootless engine, the tests refuse a limit for files.
+    released.write_text(text.replace("  ulimits:\n    nofile: 65536\n", ""))
     project.up(released)
     project.containers["node-1"].exec("/highwater", "topic", "create", "first")
     project.containers["node-1"].exec("/highwater", "produce", "first", stdin="hello, log")
