@@ -184,7 +184,7 @@ fn check_mixed_cluster(cluster: &Cluster, node: usize, level: u64) {
     assert_eq!(versions.collect::<BTreeSet<_>>().len(), 2, "the status tells the builds apart");
     if level <= SECOND_RELEASE_LEVEL {
         let refused = cluster.run(&["produce", "orders", "--atomic"], &cluster.machines.grpc(node));
-        assert!(stderr(&refused).contains("finish the upgrade"), "{}", stderr(&refused));
+        assert!(stderr(&refused).contains("upgrade all nodes"), "{}", stderr(&refused));
         check_journal_is_not_compressed(cluster, node);
     } else {
         check_transaction_commits(cluster, node);
