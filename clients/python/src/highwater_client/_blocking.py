@@ -53,12 +53,12 @@ class _Thread:
     def iterate(self, items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
         end = object()
         try:
-            while (item := self.run(_awaited(anext(items, end)))) is not end:
+            while (item := self.run(_awaited(anext, items, end))) is not end:
                 yield item
         finally:
             # After Ctrl-C, the generator still runs, and its cancellation ends it.
             with suppress(Closed, RuntimeError):
-                self.run(_awaited(items.aclose()))
+                self.run(_awaited(items.aclose))
 
     def close(self) -> None:
         async def finish() -> None:
@@ -74,8 +74,9 @@ class _Thread:
                 asyncio.run_coroutine_threadsafe(finish(), self._loop)
 
 
-async def _awaited(work: Any) -> Any:
-    return await work
+async def _awaited(start: Callable[..., Any], *arguments: Any) -> Any:
+    """Starts the work only on the loop. If a closed client refused work that had been started, Python would warn of it."""
+    return await start(*arguments)
 
 
 def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[_Wrapper, P], T]:
