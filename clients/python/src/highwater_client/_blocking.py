@@ -7,8 +7,9 @@ import threading
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from contextvars import Context
 from functools import wraps
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar, TypeVarTuple
 
 from . import aio
 from ._errors import Closed
@@ -16,12 +17,24 @@ from ._records import Message, Page, Record, Start
 
 P = ParamSpec("P")
 T = TypeVar("T")
+Ts = TypeVarTuple("Ts")
 W = TypeVar("W")
+
+
+class _Loop(asyncio.SelectorEventLoop):
+    def call_soon_threadsafe(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> asyncio.Handle:
+        """gRPC can report the end of a cancelled call after this loop has closed. An error would land in another client's loop."""
+        try:
+            return super().call_soon_threadsafe(callback, *args, context=context)
+        except RuntimeError:
+            if not self.is_closed():
+                raise
+            return asyncio.Handle(callback, args, self, context)
 
 
 class _Thread:
     def __init__(self) -> None:
-        self._loop = asyncio.new_event_loop()
+        self._loop = _Loop()
         self._process = os.getpid()
         self._is_closed = False
         # No work may arrive after the loop's last task. A signal handler can close the client while its thread has this.
