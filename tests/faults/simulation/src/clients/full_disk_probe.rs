@@ -157,9 +157,10 @@ impl Probe<'_> {
         let problems = self.status().await?.problems;
         let advised = problems.iter().filter(|problem| problem.kind == FindingKind::DiskFull);
         let names_remedy = |advice: &str| match self.remedy {
-            Remedy::Retention => advice.contains("`highwater topic alter`"),
-            Remedy::DeleteRecords => advice.contains("`highwater topic delete-records`"),
-            Remedy::DeleteTopic | Remedy::PurgeQueue => advice.contains("delete a topic or empty a queue"),
+            Remedy::Retention => advice.contains("shorten a topic's retention"),
+            Remedy::DeleteRecords => advice.contains("delete records"),
+            Remedy::DeleteTopic => advice.contains("delete records or a topic"),
+            Remedy::PurgeQueue => advice.contains("empty a queue"),
         };
         match advised.into_iter().any(|problem| names_remedy(&problem.next)) {
             true => Ok(()),
