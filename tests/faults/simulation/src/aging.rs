@@ -24,7 +24,7 @@ const SHIFT_MS: u32 = 24 * 60 * 60 * 1000 / SHIFTS_PER_DAY;
 const SETTLE: Duration = Duration::from_secs(2);
 /// Offsets and transactional ids last a week, so the nodes rightly grow in the first third of this time.
 const CHECKED_DAYS_MIN: usize = 30;
-/// How far the last third's peak may be above that of the second. What only grows with age has 50.
+/// How far the last third's mean may be above that of the second. What only grows with age has about 65.
 const GROWTH_PERCENT_MAX: usize = 10;
 /// The memory has a large fixed part, beside which a leak looks small.
 const MEMORY_GROWTH_PERCENT_MAX: usize = 3;
@@ -66,10 +66,12 @@ pub(crate) fn run(seed: u64, days: usize, trace: &Arc<Trace>) -> Outcome {
 fn growth(days: &[Usage]) -> Vec<String> {
     let (middle, last) = days[days.len() / 3..].split_at(days.len() / 3);
     let grown = days[0].keys().filter_map(|name| {
-        let [before, after] = [middle, last].map(|days| days.iter().map(|day| day[name]).max().unwrap_or(0));
+        // Not the peak: a checkpoint's size swings by a third from day to day.
+        let mean = |days: &[Usage]| days.iter().map(|day| day[name]).sum::<usize>() as f64 / days.len() as f64;
+        let [before, after] = [middle, last].map(mean);
         let percent_max = if *name == MEMORY { MEMORY_GROWTH_PERCENT_MAX } else { GROWTH_PERCENT_MAX };
-        (after * 100 > before * (100 + percent_max))
-            .then(|| format!("growth with age: {name}, from {before} to {after}"))
+        (after * 100.0 > before * (100 + percent_max) as f64)
+            .then(|| format!("growth with age: {name}, from {before:.0} to {after:.0}"))
     });
     grown.collect()
 }
