@@ -76,7 +76,7 @@ def test_open_pages_outlast_the_death_of_another_node_and_of_their_own(console_o
         assert {"1", "3"} <= {connection["node_id"] for connection in api.get("/connections")["connections"]}
 
         nodes.kill_node(3)
-        overview.shows("Node 3 does not answer", "highwater node drain 3", "the part of node 3 is missing")
+        overview.shows("Node 3 does not answer", "highwater node describe 3", "the part of node 3 is missing")
         overview.check_layout("unhealthy")
         tail.shows("This page shows the state of")
         tail.check_layout("outage")
