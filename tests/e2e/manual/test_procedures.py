@@ -75,7 +75,7 @@ def test_routine_tasks(operator):
     operator.fill("orders")
     operator.run("highwater cluster set balance.delay.ms=0")
     del operator.environment["HIGHWATER_PROFILE"]
-    assert "orders" in operator.follow(page.take("Name your clusters"))
+    assert "orders" in operator.follow(page.take("Switch between clusters"))
     operator.follow(page.take("Restart a node"), {"# restart node 2": lambda: operator.start(2)})
     operator.wait_until_healthy()
     operator.follow(page.take("Restart a node"))
@@ -104,7 +104,7 @@ def test_security(operator):
     operator.prepare(1)
     operator.fill("orders")
     operator.run("highwater topic create invoices && echo paid > invoices.txt")
-    for heading in ["Who is served", *["Users and rights"] * 3, "Quotas", "Certificate subjects and groups", "Renew certificates"]:
+    for heading in ["A lost profile", *["Users and rights"] * 3, "Quotas", "Certificate subjects and groups", "Renew certificates"]:
         operator.follow(page.take(heading))
     assert operator.count("invoices") == 1
     operator.run("highwater topic list --profile billing.toml", status=1)
