@@ -92,8 +92,8 @@ def beside_nats(servers: Servers, plan: Plan) -> Iterator[str]:
     for cluster in [ours, theirs]:
         fill(cluster, count, NATS_EVENTS)
     wait_for_index(servers, ours, 3 * UNINDEXED_RECORDS_MAX)
-    what = f"load, decide and write among {count:,} keys"
-    yield heading(what, "client", "writes/s", "to NATS", "CPU time to NATS", "attempts to NATS")
+    what = f"what is read, among {count:,} keys"
+    yield heading(what, "client", "writes/s", "to NATS", "CPU time to NATS", "attempts per write, to NATS")
     for (name, only_latest), (client, uses_package) in product(LOADS.items(), CLIENTS.items()):
         options = ["-keys", count, "-events", NATS_EVENTS, "-workers", WRITERS, plan.turn]
         options += [f"-latest={only_latest}", f"-package={uses_package}"]

@@ -64,9 +64,10 @@ class PageRun:
         dates = " and ".join(sorted({table.date for table in tables}))
         stolen = sum(table.stolen_ticks for table in tables) / max(sum(table.ticks for table in tables), 1)
         text = (
-            f"Unless a table names its own command, it is from one run on {dates}, with a `release` build of commit {conditions.commit}, beside "
+            f"Unless they name another command, the tables are from one run on {dates}, "
+            f"with a `release` build of commit {conditions.commit}, beside "
             f"{other_systems}. Rounds: {conditions.rounds}. Machine: {conditions.machine}. "
-            f"Its host gave {stolen:.1%} of the CPU time to other guests."
+            f"The machine's host gave {stolen:.1%} of the CPU time to other guests."
         )
         return textwrap.fill(text, PROSE_WIDTH_MAX, break_on_hyphens=False)
 
