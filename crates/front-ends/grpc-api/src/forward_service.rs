@@ -56,7 +56,7 @@ impl Calls for NodeCalls {
     type Outcome = Outcome;
 
     fn describe(request: &ForwardRequest) -> Envelope {
-        let is_cancel = matches!(request.call, Some(Call::Cancel(_)));
+        let is_cancel = matches!(request.call, Some(Call::Cancel(true)));
         Envelope { id: request.id, is_cancel, bytes: request.encoded_len() }
     }
 

@@ -74,7 +74,7 @@ impl Calls for Arc<ClientCalls> {
             Some(Call::Write(write)) => write.records.iter().map(decoded).sum(),
             _ => 0,
         };
-        let is_cancel = matches!(request.call, Some(Call::Cancel(_)));
+        let is_cancel = matches!(request.call, Some(Call::Cancel(true)));
         Envelope { id: request.id, is_cancel, bytes: request.encoded_len() + lists }
     }
 

@@ -141,6 +141,14 @@ async fn cancelled_calls_free_their_places_and_too_many_others_make_the_next_one
 }
 
 #[tokio::test]
+async fn a_request_whose_cancel_is_false_cancels_nothing() {
+    let (_node, mut stream) = node_and_stream().await;
+    stream.send(7, Call::Read(read("ada", 2000)));
+    stream.send(7, Call::Cancel(false));
+    assert_eq!(stream.answer().await, (7, Ok(0)));
+}
+
+#[tokio::test]
 async fn the_id_of_an_unanswered_call_ends_the_stream_after_that_call() {
     let (node, mut stream) = node_and_stream().await;
     stream.send(7, Call::Read(read("ada", 2000)));
