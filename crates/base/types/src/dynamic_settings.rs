@@ -5,7 +5,7 @@
 
 use crate::topic_config::{
     ConfigError, DELETION_PROTECTION, REMOTE_STORAGE_ENABLE, SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting,
-    SettingType, nearest,
+    SettingType, nearest, renamed,
 };
 
 /// Minimum time between two assignments of a consumer group.
@@ -62,7 +62,8 @@ pub const GROUP_SETTINGS: &[Setting] = &[
         SHARE_DELIVERY_COUNT_LIMIT,
         number(1, i32::MAX as i64),
         "2147483647",
-        "Number of deliveries after which a record that is released again counts as finished. It stays in its topic.",
+        "Number of deliveries after which a record that is released again counts as finished. The record stays in \
+         its topic.",
     ),
     Setting::without_field(
         SHARE_HEARTBEAT_INTERVAL,
@@ -288,10 +289,13 @@ const CLUSTER_DEFAULT: &str = "min.insync.replicas";
 /// Looks up a setting of consumer groups and share groups.
 ///
 /// # Errors
-/// Returns [`ConfigError::NoSuchSetting`] if groups have no such setting.
+/// Returns [`ConfigError::NoGroupSetting`] if groups have no such setting.
 pub fn group_setting(name: &str) -> Result<&'static Setting, ConfigError> {
     let found = GROUP_SETTINGS.iter().find(|setting| setting.name == name);
-    found.ok_or_else(|| unknown("groups", name, GROUP_SETTINGS.iter()))
+    found.ok_or_else(|| ConfigError::NoGroupSetting {
+        name: name.to_owned(),
+        nearest: nearest(name, GROUP_SETTINGS.iter().map(|setting| setting.name)),
+    })
 }
 
 /// Looks up a setting of the whole cluster or, if `is_of_one_node` is true, of a single node.
@@ -302,18 +306,16 @@ pub fn node_setting(name: &str, is_of_one_node: bool) -> Result<&'static Setting
     let of_cluster = if is_of_one_node { &[] } else { CLUSTER_SETTINGS };
     let all =
         || SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).chain(settings_of_nodes_only()).chain(of_cluster);
-    let setting = all().find(|setting| setting.name == name).ok_or_else(|| unknown("nodes", name, all()))?;
+    let setting = all().find(|setting| setting.name == name).ok_or_else(|| {
+        let nearest = nearest(name, all().map(|setting| setting.name));
+        renamed(name).unwrap_or_else(|| ConfigError::NotDynamic { name: name.to_owned(), nearest })
+    })?;
     let reason = match setting.name {
         name if FIXED_DEFAULTS.contains(&name) => "set it for each topic",
         CLUSTER_DEFAULT if is_of_one_node => "it is the same on all nodes, so change it for the whole cluster",
         _ => return Ok(setting),
     };
     Err(ConfigError::FixedDefault { name: setting.name, reason })
-}
-
-fn unknown(owners: &'static str, name: &str, known: impl Iterator<Item = &'static Setting>) -> ConfigError {
-    let nearest = nearest(name, known.map(|setting| setting.name));
-    ConfigError::NoSuchSetting { owners, name: name.to_owned(), nearest }
 }
 
 const fn number(min: i64, max: i64) -> SettingType {
@@ -345,7 +347,15 @@ mod tests {
                 group_setting("consumer.session.timeout"),
                 "groups have no setting 'consumer.session.timeout'; did you mean 'consumer.session.timeout.ms'?",
             ),
-            (node_setting("colour", false), "nodes have no setting 'colour'"),
+            (
+                node_setting("topic.auto_create", false),
+                "'topic.auto_create' is not a setting that can change while the cluster runs; `highwater serve \
+                 --example` shows the settings of a node's configuration file",
+            ),
+            (
+                node_setting("log.retention.ms", false),
+                "there is no setting 'log.retention.ms'; use 'retention.ms', which is in milliseconds",
+            ),
             (
                 node_setting("durability", false),
                 "the default of durability cannot be changed: set it for each topic",

@@ -9,6 +9,7 @@
 //! says that it has no effect. The accepted settings that never have an effect are listed in
 //! [`SETTINGS_WITHOUT_EFFECT`]. All other settings without an effect are rejected.
 
+mod broker_names;
 mod config_error;
 mod kafka_settings;
 mod schema_settings;
@@ -18,12 +19,14 @@ mod suggestion;
 
 use std::collections::BTreeMap;
 
+pub use broker_names::{broker_name, setting_of_broker_name};
 pub use config_error::ConfigError;
 pub use kafka_settings::{SETTINGS_WITHOUT_EFFECT, UNSUPPORTED_SETTINGS, UnsupportedSetting};
 pub use schema_settings::{SCHEMA_SETTINGS, SchemaRule, SchemaRules, SchemaValidation, SubjectNaming};
 pub use setting::{ConfigEntry, ConfigSource, Setting, SettingType};
 pub use settings_table::{DELETION_PROTECTION, FILE_DELETE_DELAY, KEYED, REMOTE_STORAGE_ENABLE, SETTINGS};
 pub use suggestion::nearest;
+pub(crate) use suggestion::renamed;
 
 /// Said to whoever gives a topic two replicas. Kafka goes on writing with one of two, so people expect that here too.
 pub const TWO_REPLICAS_WARNING: &str = "with two replicas, each record needs both, so one stopped node halts the \

@@ -6,13 +6,12 @@ use highwater_gateway::{AlterTopic, SettingChanges, TopicRef, to};
 use highwater_kafka_wire::ErrorCode as Kafka;
 use highwater_kafka_wire::messages::{alter_configs as full, incremental_alter_configs as incremental};
 use highwater_types::ConfigOverrides;
-use highwater_types::topic_config::Setting;
+use highwater_types::topic_config::{Setting, setting_of_broker_name};
 
 use crate::config_entry::is_list;
 use crate::describe_configs::resource_type;
 use crate::handler::{Call, Handler};
 use crate::rejection::{Rejection, duplicate, outcome};
-use crate::topic_configs::topic_setting;
 
 impl Handler {
     /// Replaces all settings that were changed for the given resources.
@@ -176,7 +175,8 @@ fn edit_list(
     value: &str,
     operation: Operation,
 ) -> Result<String, Rejection> {
-    let setting = Setting::named(name).or_else(|| topic_setting(name)).filter(|setting| is_list(setting));
+    let setting =
+        Setting::named(name).or_else(|| setting_of_broker_name(name)).filter(|setting| is_list(setting));
     let Some(setting) = setting else {
         let message = format!("words can be added and removed only in lists, and '{name}' is none");
         return Err(Rejection::new(Kafka::InvalidConfig, message));

@@ -10,12 +10,11 @@ use highwater_types::dynamic_settings::{
     CONSUMER_ASSIGNMENT_INTERVAL, CONSUMER_HEARTBEAT_INTERVAL, CONSUMER_SESSION_TIMEOUT, GROUP_SETTINGS,
     SHARE_HEARTBEAT_INTERVAL, SHARE_SESSION_TIMEOUT, settings_of_nodes_only,
 };
-use highwater_types::topic_config::Setting;
+use highwater_types::topic_config::{Setting, broker_name, setting_of_broker_name};
 
 use crate::config_entry::{ConfigEntry, ConfigSource};
 use crate::handler::Handler;
 use crate::rejection::Rejection;
-use crate::topic_configs::{node_setting, topic_setting};
 
 impl Handler {
     /// Returns the configuration of this node. If the name is empty, returns the settings that were changed for all
@@ -74,7 +73,7 @@ impl Handler {
     /// Rejects a new value for a setting that cannot be changed while the node runs. Accepts the current value, because
     /// some tools always send all settings.
     fn check_unchanged(&self, settings: &SettingsRecords, name: &str, value: &str) -> Result<(), Rejection> {
-        let default_of_topics = node_setting(name);
+        let default_of_topics = broker_name(name);
         let entries = self.configs_of_node(
             settings,
             &self.options.ids.broker(self.gateway.cluster().identity().1).to_string(),
@@ -142,13 +141,13 @@ impl Handler {
 
 /// Returns the name in Kafka of a node's setting in the metadata.
 fn wire_name(stored: &str) -> &str {
-    node_setting(stored).unwrap_or(stored)
+    broker_name(stored).unwrap_or(stored)
 }
 
 /// Returns the name in the metadata of a Kafka broker setting, or `None` if the setting cannot be changed.
 fn stored_name(name: &str) -> Option<&'static str> {
     let of_nodes = || settings_of_nodes_only().find(|setting| setting.name == name);
-    topic_setting(name).or_else(of_nodes).map(|setting| setting.name)
+    setting_of_broker_name(name).or_else(of_nodes).map(|setting| setting.name)
 }
 
 /// Overrides entries with settings from the metadata.

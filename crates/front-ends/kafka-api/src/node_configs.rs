@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use highwater_consumer_groups::GroupsConfig;
 use highwater_types::dynamic_settings::settings_of_nodes_only;
-use highwater_types::topic_config::{SETTINGS, SETTINGS_WITHOUT_EFFECT};
+use highwater_types::topic_config::{SETTINGS, SETTINGS_WITHOUT_EFFECT, broker_name};
 use highwater_types::{NodeId, dynamic_settings, limits};
 
 use crate::broker_ids::BrokerIds;
 use crate::config_entry::{ConfigEntry, ConfigSource, ConfigType, Synonym};
-use crate::topic_configs;
 
 /// Newest version of Kafka whose protocol the node speaks.
 const KAFKA_VERSION: &str = "4.4";
@@ -79,7 +78,7 @@ fn entry(row: Row, default: Option<String>) -> ConfigEntry {
 fn topic_defaults() -> impl Iterator<Item = ConfigEntry> {
     SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).filter_map(|setting| {
         let row = Row {
-            name: topic_configs::node_setting(setting.name)?,
+            name: broker_name(setting.name)?,
             value: Some(setting.default.to_owned()),
             value_type: ConfigType::of(setting),
             documentation: setting.documentation,

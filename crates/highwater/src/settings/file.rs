@@ -211,6 +211,10 @@ mod tests {
             ("node.id = 0", "f:1:11: node.id takes a whole number from 1"),
             ("node.id = -1", "f:1:11: node.id takes a whole number from 1"),
             ("node.id = 0xffffffffffffffffffffffff", "f:1:11: node.id takes a whole number from 1"),
+            (
+                "advertised.listeners = 1",
+                "there is no setting advertised.listeners; did you mean advertise.kafka?",
+            ),
             ("node = 1", "f:1:1: there is no setting node"),
             ("\n  [listn]\n  grpc = 1", "f:3:3: there is no setting listn.grpc; did you mean listen.grpc?"),
             ("[listen]\ninsecure = true", "f:2:1: there is no setting listen.insecure; did you mean insecure?"),

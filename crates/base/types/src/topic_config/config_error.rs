@@ -1,5 +1,7 @@
 //! Errors for rejected settings, with suggestions on what to do instead.
 
+const NODE_SETTINGS: &str = "; `highwater serve --example` shows the settings of a node's configuration file";
+
 /// Reason for rejecting a setting or its value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -20,11 +22,31 @@ pub enum ConfigError {
         /// Why it is not supported, and what to use instead.
         reason: &'static str,
     },
-    /// Groups or nodes have no such setting.
-    #[error("{owners} have no setting '{name}'{}", suggest(*.nearest))]
-    NoSuchSetting {
-        /// Where the setting was looked up: `groups` or `nodes`.
-        owners: &'static str,
+    /// The setting has another name here, and maybe another unit.
+    #[error(
+        "there is no setting '{name}'; use '{instead}'{}",
+        if instead.ends_with(".ms") { ", which is in milliseconds" } else { "" }
+    )]
+    Renamed {
+        /// The name as entered.
+        name: String,
+        /// Name of the topic setting.
+        instead: &'static str,
+    },
+    /// The name is unknown, or belongs in a node's configuration.
+    #[error(
+        "'{name}' is not a setting that can change while the cluster runs{}",
+        if nearest.is_some() { suggest(*.nearest) } else { NODE_SETTINGS.to_owned() }
+    )]
+    NotDynamic {
+        /// The name as entered.
+        name: String,
+        /// Most similar known name, if there is a close match.
+        nearest: Option<&'static str>,
+    },
+    /// Groups have no such setting.
+    #[error("groups have no setting '{name}'{}", suggest(*.nearest))]
+    NoGroupSetting {
         /// The name as entered.
         name: String,
         /// Most similar known name, if there is a close match.
@@ -107,8 +129,8 @@ pub enum ConfigError {
     },
     /// `min.insync.replicas` exceeds the majority that every write waits for.
     #[error(
-        "min.insync.replicas={requested} is not possible with {replication_factor} replicas: \
-         every write waits for a majority, which is {majority}"
+        "min.insync.replicas={requested} is not possible with replication factor {replication_factor}: \
+         every write waits for a majority, which is {majority}; leave the setting out, or add replicas"
     )]
     BeyondMajority {
         /// Requested value of `min.insync.replicas`.
@@ -125,7 +147,7 @@ fn suggest(nearest: Option<&str>) -> String {
     nearest.map(|name| format!("; did you mean '{name}'?")).unwrap_or_default()
 }
 
-/// Lists the allowed values of a setting. One of them may be empty.
+/// Lists the allowed values of a setting. A value may be empty, or contain a comma.
 fn words(allowed: &[&str]) -> String {
-    allowed.iter().map(|word| if word.is_empty() { "''" } else { word }).collect::<Vec<_>>().join(", ")
+    allowed.iter().map(|word| format!("'{word}'")).collect::<Vec<_>>().join(", ")
 }

@@ -1,6 +1,6 @@
 //! A topic setting: its name, type, default, documentation and parser.
 
-use super::suggestion::nearest;
+use super::suggestion::{nearest, renamed};
 use super::{
     ConfigError, ConfigOverrides, KEYED, SCHEMA_SETTINGS, SETTINGS, SETTINGS_WITHOUT_EFFECT, TopicConfig,
     UNSUPPORTED_SETTINGS,
@@ -126,7 +126,7 @@ impl Setting {
     ///
     /// # Errors
     /// Returns [`ConfigError::Unsupported`] for a Kafka setting that is rejected. For any other unknown name,
-    /// returns [`ConfigError::Unknown`], with a suggestion if a known name is similar.
+    /// returns [`ConfigError::Renamed`] or [`ConfigError::Unknown`], with a suggestion if a known name is similar.
     pub fn find(name: &str) -> Result<&'static Self, ConfigError> {
         if let Some(setting) = Self::named(name) {
             return Ok(setting);
@@ -135,7 +135,8 @@ impl Setting {
             return Err(ConfigError::Unsupported { name: unsupported.name, reason: unsupported.reason });
         }
         let known = SETTINGS.iter().chain(SCHEMA_SETTINGS).chain([KEYED]).map(|setting| setting.name);
-        Err(ConfigError::Unknown { name: name.to_owned(), nearest: nearest(name, known) })
+        Err(renamed(name)
+            .unwrap_or_else(|| ConfigError::Unknown { name: name.to_owned(), nearest: nearest(name, known) }))
     }
 
     /// Returns whether the first releases of Highwater reject this setting or, if `value` is given, this

@@ -1,6 +1,17 @@
 //! Finds the known name most similar to a mistyped one. This is cheap even for long input, because the input is
 //! compared only with names of similar length.
 
+use super::{ConfigError, Setting, setting_of_broker_name};
+
+/// Returns the error for a name by which a user of Kafka means a topic setting: the name in a broker, or one with
+/// another unit of time. The most similar name would mislead, as `retention.bytes` does for `retention.hours`.
+pub(crate) fn renamed(name: &str) -> Option<ConfigError> {
+    let stem = [".hours", ".minutes", ".seconds"].iter().find_map(|unit| name.strip_suffix(unit));
+    let in_ms = stem.map_or_else(|| name.to_owned(), |stem| format!("{stem}.ms"));
+    let setting = Setting::named(&in_ms).or_else(|| setting_of_broker_name(&in_ms))?;
+    (setting.name != name).then(|| ConfigError::Renamed { name: name.to_owned(), instead: setting.name })
+}
+
 /// Returns the name in `known` most similar to `name`, if their edit distance is at most a third of the known
 /// name's length. In a tie, the first one wins.
 pub fn nearest(name: &str, known: impl Iterator<Item = &'static str>) -> Option<&'static str> {

@@ -120,12 +120,23 @@ fn each_bound_is_inclusive_and_the_next_value_is_refused() {
 fn error_messages_say_what_to_do_instead() {
     for (name, value, message) in [
         ("retention_ms", "1", "unknown topic setting 'retention_ms'; did you mean 'retention.ms'?"),
+        (
+            "retention.hours",
+            "1",
+            "there is no setting 'retention.hours'; use 'retention.ms', which is in milliseconds",
+        ),
+        (
+            "log.roll.hours",
+            "1",
+            "there is no setting 'log.roll.hours'; use 'segment.ms', which is in milliseconds",
+        ),
+        ("message.max.bytes", "1", "there is no setting 'message.max.bytes'; use 'max.message.bytes'"),
         ("colour", "red", "unknown topic setting 'colour'"),
         (
             "cleanup.policy",
             "compress",
-            "cleanup.policy='compress' is not possible: it must be one of delete, compact, compact,delete, \
-             delete,compact, ''",
+            "cleanup.policy='compress' is not possible: it must be one of 'delete', 'compact', 'compact,delete', \
+             'delete,compact', ''",
         ),
         (
             "unclean.leader.election.enable",
@@ -134,7 +145,7 @@ fn error_messages_say_what_to_do_instead() {
         ),
         ("min.cleanable.dirty.ratio", "50%", "min.cleanable.dirty.ratio='50%' is not a number from 0 to 1"),
         ("min.cleanable.dirty.ratio", "1.5", "min.cleanable.dirty.ratio='1.5' is not a number from 0 to 1"),
-        ("durability", "disk", "durability='disk' is not possible: it must be one of fsync, memory"),
+        ("durability", "disk", "durability='disk' is not possible: it must be one of 'fsync', 'memory'"),
         ("segment.ms", "1h", "segment.ms='1h' is not a whole number"),
         ("retention.ms", "-2", "retention.ms=-2 is out of range: it must be from -1 to 9223372036854775807"),
         (
