@@ -122,6 +122,16 @@ fn lag_watch_repeats_tables_and_json() {
 }
 
 #[test]
+fn a_reset_of_a_share_groups_name_says_that_it_creates_a_consumer_group() {
+    let (_folder, node) = started();
+    node.stdout(&["queue", "create", "jobs"]);
+    node.stdout(&["queue", "put", "jobs", "first"]);
+    node.stdout(&["queue", "take", "jobs", "--count", "1"]);
+    let said = stderr(&node.run(&["group", "reset", "jobs", "--topic", "jobs", "--to", "earliest"]));
+    assert!(said.contains("only a share group") && said.contains("creates a new consumer group"), "{said}");
+}
+
+#[test]
 fn reset_changes_offsets_only_with_execute() {
     let (_folder, node, last) = with_records();
     commit(&node, "billing", &[("orders", 0, 4), ("orders", 1, 10)]);
@@ -248,7 +258,7 @@ fn two_consumers_share_a_topic_and_take_over_when_one_leaves() {
     assert_eq!(refused.status.code(), Some(1));
     assert!(
         stderr(&refused).contains("group billing has 2 members")
-            && stderr(&refused).contains("hint: stop its consumers"),
+            && stderr(&refused).contains("hint: stop the group's consumers"),
         "{}",
         stderr(&refused)
     );
@@ -322,6 +332,12 @@ fn until_end_waits_until_the_whole_group_has_read_the_backlog() {
     let again = node.run(&drain);
     assert!(again.status.success() && again.stdout.is_empty(), "{}", stderr(&again));
     assert!(stderr(&again).contains("group billing has read all records"), "{}", stderr(&again));
+    let replay = node.run(&[&drain[..], &["--from", "earliest"]].concat());
+    assert!(
+        replay.stdout.is_empty() && stderr(&replay).contains("`highwater group reset`"),
+        "{}",
+        stderr(&replay)
+    );
     produce(&node, 1000..1004);
     assert_eq!(node.stdout(&drain).lines().count(), 4);
 }

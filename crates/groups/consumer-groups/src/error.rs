@@ -76,6 +76,15 @@ pub enum GroupsError {
         /// Group name.
         group: GroupName,
     },
+    /// Only a share group has this name (`GROUP_ID_NOT_FOUND`).
+    #[error(
+        "there is no consumer group '{group}', only a share group or a queue, which `kafka-share-groups.sh` or \
+         `highwater queue` manages"
+    )]
+    OnlyShareGroup {
+        /// Group name.
+        group: GroupName,
+    },
     /// The request requires a group without members (`NON_EMPTY_GROUP`).
     #[error(
         "group '{group}' still has members ({members}, for example {example}); stop them first, then try again"
@@ -486,7 +495,7 @@ impl GroupsError {
             }
             Self::NewLeaderEpoch { .. } => ErrorCode::UnknownLeaderEpoch,
             Self::OldLeaderEpoch { .. } => ErrorCode::FencedLeaderEpoch,
-            Self::UnknownGroup { .. } => ErrorCode::UnknownGroup,
+            Self::UnknownGroup { .. } | Self::OnlyShareGroup { .. } => ErrorCode::UnknownGroup,
             Self::GroupNotEmpty { .. } | Self::TopicInUse { .. } => ErrorCode::GroupNotEmpty,
             Self::UnknownMember { .. } | Self::UnknownInstance { .. } => ErrorCode::UnknownMember,
             Self::FencedEpoch { .. }

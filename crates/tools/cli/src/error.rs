@@ -147,7 +147,7 @@ pub enum CliError {
         "offset {offset} is beyond the end of {partition}, which is {end}; nothing was done (OFFSET_OUT_OF_RANGE)"
     )]
     OffsetBeyondEnd { offset: i64, partition: String, end: i64 },
-    #[error("group {group} has {members} member{}, which would continue at their own offsets; nothing was changed", if *members == 1 { "" } else { "s" })]
+    #[error("group {group} has {members} member{}, and members would overwrite the new offsets; nothing was changed", if *members == 1 { "" } else { "s" })]
     GroupInUse { group: String, members: usize },
     #[error("group {group} has no committed offsets")]
     NoCommittedOffsets { group: String },

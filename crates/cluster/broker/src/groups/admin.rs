@@ -143,9 +143,13 @@ impl ConsumerGroups {
         let unknown = GroupsError::UnknownGroup { group: name.clone() };
         let Some(shard) = self.shard(&name).await? else { return Err(refused(&unknown)) };
         let named = name.clone();
-        let look = move |coordinator: &Coordinator| {
-            let found = coordinator.state().group(&named);
-            found.map(|group| (group.clone(), coordinator.phase(&named, group))).ok_or(unknown)
+        let look = move |coordinator: &Coordinator| match (
+            coordinator.state().group(&named),
+            coordinator.state().share_group(&named),
+        ) {
+            (Some(group), _) => Ok((group.clone(), coordinator.phase(&named, group))),
+            (None, Some(_)) => Err(GroupsError::OnlyShareGroup { group: named }),
+            (None, None) => Err(unknown),
         };
         let (group, phase) = shard.read_coordinator(look).await.map_err(|error| self.explain(error))?;
         Ok(GroupDescription { name, group: Arc::new(group), phase, coordinator: self.cluster.node() })

@@ -8,9 +8,9 @@ use highwater_types::time_text::timestamp_from_seconds;
 
 use super::CliError;
 
-const END_MEMBERS: &str = "stop its consumers first, and wait until `highwater group describe` shows none; a \
-                           killed consumer stays a member until its session times out (15 s, unless the nodes \
-                           set `groups.session_timeout`)";
+const END_MEMBERS: &str = "stop the group's consumers first. A killed consumer stays a member until its session or \
+                           lease ends, which can take minutes: `highwater group describe GROUP` shows the members, \
+                           and `highwater group remove-member GROUP MEMBER` removes one now";
 const MAKE_COMPATIBLE: &str = "change the schema, or choose another level with `highwater schema set SUBJECT \
                                --compatibility LEVEL`";
 
@@ -146,8 +146,9 @@ impl CliError {
 fn client_hint(error: &ClientError) -> Option<String> {
     let hint = match error {
         ClientError::Connection { .. } => {
-            "is the node running, and is this its gRPC address? start one with `highwater dev`, or name \
-             another with --server. A cluster with TLS needs your login: --profile FILE"
+            "is the node running, and is this its gRPC port (7400 by default), not the one for Kafka or HTTP? \
+             Start a node with `highwater dev`, or name another with --server. A cluster with TLS needs your \
+             login: --profile FILE"
         }
         ClientError::Refused { .. } => "is this a Highwater node? --server expects the node's gRPC address",
         ClientError::Conflict { .. } => {

@@ -11,7 +11,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{Screen, counted, print_json, print_text, say};
 use highwater_client::v1::OffsetPlace;
-use highwater_client::{Client, StartPosition, TopicPartition};
+use highwater_client::{Client, ClientError, StartPosition, TopicPartition};
 use highwater_types::{ErrorCode, Offset, PartitionIndex};
 
 use self::target::ResetTarget;
@@ -48,10 +48,10 @@ pub struct ResetArgs {
     "highwater group copy-offsets billing billing-v2 --execute",
 ))]
 pub struct CopyArgs {
-    /// The group whose offsets are copied. It may have members
+    /// The group whose offsets are copied, which may have members
     #[arg(value_name = "SOURCE")]
     source_group: String,
-    /// The group that gets the offsets. It must have no members, and is created if necessary
+    /// The group that gets the offsets. The group must have no members, and is created if necessary
     #[arg(value_name = "TARGET")]
     group: String,
     /// Copy only the offsets for this topic
@@ -78,7 +78,13 @@ impl CopyArgs {
 type Committed = BTreeMap<(String, u32), i64>;
 
 pub(super) async fn run(args: ResetArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    let members = members(&args.group, client).await?;
+    let (members, absence) = match client.admin().describe_group(&args.group, false).await {
+        Ok(group) => (group.members.len(), None),
+        Err(ClientError::Api(detail)) if detail.error_code() == Some(ErrorCode::UnknownGroup) => {
+            (0, Some(detail.message))
+        }
+        Err(error) => return Err(error.into()),
+    };
     if args.execute && members > 0 {
         return Err(CliError::GroupInUse { group: args.group, members });
     }
@@ -94,6 +100,10 @@ pub(super) async fn run(args: ResetArgs, client: &Client, format: OutputFormat) 
     let mut plan = ResetPlan { group: args.group.clone(), is_executed: false, changes: Vec::new() };
     for topic in topics {
         plan.changes.extend(changes(topic, &args, &committed, client).await?);
+    }
+    // The name may be mistyped, or that of a share group, which this command does not move.
+    if let Some(absence) = absence {
+        say(&format!("{absence}; setting offsets creates a new consumer group"));
     }
     if args.execute {
         execute(&plan, client).await?;
@@ -111,15 +121,6 @@ pub(super) async fn run(args: ResetArgs, client: &Client, format: OutputFormat) 
         ));
     }
     Ok(())
-}
-
-/// Returns the number of group members, or 0 if the group does not exist.
-async fn members(group: &str, client: &Client) -> Result<usize, CliError> {
-    match client.admin().describe_group(group, false).await {
-        Ok(group) => Ok(group.members.len()),
-        Err(error) if error.code() == Some(ErrorCode::UnknownGroup) => Ok(0),
-        Err(error) => Err(error.into()),
-    }
 }
 
 async fn committed(group: &str, client: &Client) -> Result<Committed, CliError> {

@@ -85,6 +85,11 @@ pub(super) async fn run(args: ConsumeArgs, group: String, client: &Client) -> Re
     }
     if args.until_end && backlogs.iter().all(Backlog::is_read) {
         say(&format!("group {group} has read all records"));
+        if args.from.is_some() {
+            say(
+                "--from applies only where a group has no committed offset; `highwater group reset` replays a group",
+            );
+        }
         return Ok(());
     }
     let config = GroupConsumerConfig {
