@@ -2,6 +2,7 @@
 //! arguments.
 
 mod help;
+mod kafka_flags;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use highwater_admin_cli::commands as admin;
@@ -39,7 +40,8 @@ const WITHOUT_JSON: [&str; 6] = ["dev", "tour", "export", "consume", "health", "
 
 /// Parses the command line. Exits the process if the command line is invalid or asks for help.
 pub(crate) fn parse() -> Cli {
-    from_matches(&command().get_matches()).unwrap_or_else(|error| error.exit())
+    let matches = command().try_get_matches().map_err(kafka_flags::with_tip);
+    matches.and_then(|matches| from_matches(&matches)).unwrap_or_else(|error| error.exit())
 }
 
 fn from_matches(matches: &clap::ArgMatches) -> Result<Cli, clap::Error> {

@@ -171,7 +171,11 @@ fn errors_have_hints_and_exit_codes() {
         (&["consume", "t", "--partition", "9", "--from", "earliest"], 1, "there is no partition 9"),
         (&["produce", "t", "/no/such/file"], 1, "cannot read /no/such/file"),
         (&["topic", "alter", "t"], 2, "required"),
-        (&["topic", "list", "--server", "127.0.0.1:1"], 1, "start one with `highwater dev`"),
+        (&["topic", "alter", "t", "--partitions", "8"], 2, "tip: use `highwater topic add-partitions"),
+        (&["topic", "list", "--bootstrap-server=a:9092"], 2, "tip: use --server"),
+        (&["consume", "--topic", "t"], 2, "tip: name the topic without a flag"),
+        (&["cluster", "set", "log.retention.hours=24"], 1, "use 'retention.ms', which is in milliseconds"),
+        (&["topic", "list", "--server", "127.0.0.1:1"], 1, "Start a node with `highwater dev`"),
         (&["topic", "list", "--server", "not an address"], 2, "expected host:port"),
     ] {
         let output = node.run(args);
