@@ -109,7 +109,7 @@ def test_what_cannot_move_is_named_before_anything_changes(directory, start, tmp
     assert "no topic that matches 'ordres'" in nodes.attempt(move(kafka, directory, "--dry-run --topics ordres,taken")).stderr
     (tmp_path / "elsewhere").mkdir()
     elsewhere = f"kafka move --from {kafka.address('kafka')} --bucket {(tmp_path / 'elsewhere').as_uri()}"
-    assert "a pass fails unless" in nodes.attempt(elsewhere, "--dry-run").stderr
+    assert "the copy fails unless" in nodes.attempt(elsewhere, "--dry-run").stderr
     assert "must be their storage.url" in nodes.attempt(elsewhere).stderr
     nodes.run(move(kafka, directory, "--finish --topics orders --skip-rules"))
     assert read(nodes, "orders") == [] and nodes.json("acl list") == []

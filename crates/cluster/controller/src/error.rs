@@ -288,9 +288,10 @@ pub enum MetadataError {
     },
     /// The replication factor is 0 or exceeds the number of nodes that can take replicas.
     #[error(
-        "replication factor {requested} is not possible: {nodes} node{} can take replicas; choose 1 to {nodes}, or add \
+        "replication factor {requested} is not possible: {nodes} node{} can take replicas; choose {}{nodes}, or add \
          nodes first",
-        if *nodes == 1 { "" } else { "s" }
+        if *nodes == 1 { "" } else { "s" },
+        if *nodes == 1 { "" } else { "1 to " }
     )]
     ReplicationFactor {
         /// Requested replication factor.

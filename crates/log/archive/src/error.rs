@@ -8,7 +8,10 @@ use crate::FormatError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ArchiveError {
     /// The node lacks the setting.
-    #[error("this node has no bucket: give all nodes the same storage.url, and restart them")]
+    #[error(
+        "this node has no bucket: give all nodes the same storage.url, and restart them, or start `highwater dev` \
+         with --bucket DIR"
+    )]
     NoBucket,
     /// A later attempt may succeed.
     #[error("cannot {action} {bucket}: {reason}")]

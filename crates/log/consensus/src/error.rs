@@ -7,7 +7,7 @@ use highwater_types::{Incarnation, NodeId, RaftGroupId};
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ConsensusError {
     /// This node is not the group's leader.
-    #[error("this node does not lead the group{}", leader.map(|leader| format!("; node {leader} does")).unwrap_or_default())]
+    #[error("this node does not lead the Raft group{}", leader.map(|leader| format!("; node {leader} does")).unwrap_or_default())]
     NotLeader {
         /// The leader, if known.
         leader: Option<NodeId>,

@@ -53,7 +53,7 @@ impl Mover {
         let theirs =
             status.backup.map(|backup| backup.bucket).filter(|theirs| folder.is_new() && *theirs != own);
         Ok(theirs.map(|theirs| {
-            format!("the nodes' storage.url is {theirs}: a pass fails unless they also see {own}")
+            format!("the nodes' storage.url is {theirs}: the copy fails unless the nodes also see {own}")
         }))
     }
 }

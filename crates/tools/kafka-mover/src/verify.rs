@@ -91,7 +91,7 @@ impl Mover {
                 .map(|copy| (copy.next(), copy.objects.clone(), copy.complete_at_ms))
         });
         let Some((end, objects, complete_at_ms)) = copy else {
-            return Ok(vec!["no pass has copied it".to_owned()]);
+            return Ok(vec!["it has not been copied yet".to_owned()]);
         };
         let copy = if situation.has_moved(topic) {
             if end != partition.end {
@@ -124,11 +124,11 @@ impl Mover {
 fn remedy(situation: &Situation<'_>) -> String {
     let folder = situation.folder;
     if folder.topics.borrow().keys().any(|name| situation.has_moved(name)) {
-        return "run another pass; keep the folder in the bucket, because other topics have moved from it"
+        return "run the copy again; keep the folder in the bucket, because other topics have moved from it"
             .to_owned();
     }
     format!(
-        "run another pass; if a difference stays, delete the folder {} in the bucket, and copy again",
+        "run the copy again; if a difference stays, delete the folder {} in the bucket, and start over",
         folder.archive.cluster()
     )
 }

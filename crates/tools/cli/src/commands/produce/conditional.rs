@@ -67,7 +67,7 @@ pub(super) async fn write(
     }
     if !quiet {
         say(&format!(
-            "wrote {}; the key is unchanged since offset {}",
+            "wrote {}; for the next write, use --if-unchanged-since {}",
             counted(count as u64, "record"),
             last.next()
         ));

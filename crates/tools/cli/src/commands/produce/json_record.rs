@@ -18,7 +18,7 @@ use super::record_encoder::{EncodeError, PartEncoder, RecordEncoder};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum JsonRecordError {
-    #[error("not a record: {}", without_line(.0))]
+    #[error("not a record: {}; to send each line as a value, leave out --format json", without_line(.0))]
     Json(serde_json::Error),
     #[error("not a record: an object was expected")]
     NotAnObject,
