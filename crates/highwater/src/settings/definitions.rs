@@ -40,7 +40,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
         kind: Kind::Number { min: 1, max: i64::MAX as u64 },
         default: Required,
         example: "1",
-        documentation: "Number of the node, unique in the cluster. It must not change while the data \
+        documentation: "Number of the node, unique in the cluster. The number must not change while the data \
                         directory is in use.",
         store: |config, value| config.node.node = NodeId(value.number()),
     },
@@ -67,8 +67,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         kind: Kind::Directory,
         default: Unset,
         example: "/mnt/journal/highwater",
-        documentation: "Directory for the journal, on a disk of its own. It must exist, and be empty at \
-                        first. The node moves its journal there, and then refuses to start without it. The \
+        documentation: "Directory for the journal, on a disk of its own. The directory must exist, and be empty \
+                        at first. The node moves its journal there, and then refuses to start without it. The \
                         path of data.dir moves the journal back. Without this setting, the journal is in \
                         data.dir.",
         store: |config, value| config.journal_dir = Some(value.text().into()),
@@ -112,8 +112,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         kind: Kind::Listen,
         default: Unset,
         example: "0.0.0.0:9094",
-        documentation: "Second address for Kafka clients, for those outside the cluster's network. They are told \
-                        each node's advertise.kafka_external. Needs listen.kafka.",
+        documentation: "Second address for Kafka clients, for those outside the cluster's network. Those clients \
+                        are told each node's advertise.kafka_external. Needs listen.kafka.",
         store: |config, value| config.node.kafka_external = Some(value.listen()),
     },
     Setting {
@@ -195,8 +195,9 @@ pub(crate) const SETTINGS: &[Setting] = &[
         kind: Kind::Pem,
         default: Unset,
         example: "/etc/highwater/node.pem",
-        documentation: "Certificate of this node. It contains the host in advertise.grpc and the URI \
-                        highwater://node/ID. The node notices within ten seconds when the certificate changes.",
+        documentation: "Certificate of this node. The certificate contains the host in advertise.grpc and the \
+                        URI highwater://node/ID. The node notices within ten seconds when the certificate \
+                        changes.",
         store: |config, value| config.node.tls.certificate = Some(value.pem()),
     },
     Setting {
@@ -291,9 +292,9 @@ pub(crate) const SETTINGS: &[Setting] = &[
         kind: Kind::Number { min: 1, max: 1000 },
         default: Unset,
         example: "18",
-        documentation: "Holds the cluster's feature level, so that you can go back to the old version after \
-                        the last node is upgraded. Set it to the level in `highwater cluster status`. It never \
-                        lowers the level. Once no node has this setting, the level rises to the newest one \
+        documentation: "Holds the cluster's feature level, so that you can go back to the old version after the \
+                        last node is upgraded. Set it to the level in `highwater cluster status`. The setting \
+                        never lowers the level. Once no node has this setting, the level rises to the newest one \
                         that all nodes support.",
         store: |config, value| {
             let level = u32::try_from(value.number()).expect("the setting's largest value fits");
@@ -361,8 +362,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         default: Is("false"),
         example: "true",
         documentation: "On a node with certificates, the AMQP port and the management port also accept clients \
-                        without TLS. They must still log in. Anyone on the network path can then read their \
-                        passwords and messages.",
+                        without TLS. Those clients must still log in. Anyone on the network path can then read \
+                        their passwords and messages.",
         store: |config, value| config.node.amqp_allows_plaintext_passwords = value.switch(),
     },
     Setting {
@@ -398,9 +399,9 @@ pub(crate) const SETTINGS: &[Setting] = &[
         kind: Kind::File,
         default: Unset,
         example: "/etc/highwater/objects.toml",
-        documentation: "A file or directory for `highwater apply`. At each start, the node creates the topics, queues \
-                        and users in it that are missing, before it is ready. It changes and deletes nothing. A bad \
-                        file stops the start.",
+        documentation: "A file or directory for `highwater apply`. At each start, the node creates the topics, \
+                        queues and users in it that are missing, before it is ready. The node changes and \
+                        deletes nothing. A bad file stops the start.",
         store: |config, value| config.apply_file = Some(value.text().into()),
     },
     Setting {
@@ -530,9 +531,9 @@ pub(crate) const SETTINGS: &[Setting] = &[
         kind: Kind::Bucket,
         default: Unset,
         example: "file:///mnt/highwater-old",
-        documentation: "A further bucket to restore from, the same on all nodes. It is only read, and what is \
-                        restored is copied to storage.url. If it has other keys, set RESTORE_AWS_ACCESS_KEY_ID \
-                        and RESTORE_AWS_SECRET_ACCESS_KEY.",
+        documentation: "A further bucket to restore from, the same on all nodes. The nodes only read this \
+                        bucket, and copy what they restore to storage.url. If the bucket has other keys, set \
+                        RESTORE_AWS_ACCESS_KEY_ID and RESTORE_AWS_SECRET_ACCESS_KEY.",
         store: |config, value| config.node.storage_restore_url = value.text().parse().ok(),
     },
     Setting {
@@ -561,7 +562,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
         kind: Kind::Bytes { min: 2 * limits::JOURNAL_CHECKPOINT_BYTES, max: 64 << 30 },
         default: Is("1GiB"),
         example: "512MiB",
-        documentation: "Size of the journal at which producers must wait for the current checkpoint. It \
+        documentation: "Size of the journal at which producers must wait for the current checkpoint. The size \
                         limits the disk space that the journal uses and the time that a start can take.",
         store: |config, value| config.node.journal.bytes_max = value.number(),
     },
@@ -571,7 +572,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
         default: Is("64MiB"),
         example: "16MiB",
         documentation: "Maximum total rate, in bytes per second, for replicas that are catching up with \
-                        partitions led by this node and for repairs of this node's damaged records. It \
+                        partitions led by this node and for repairs of this node's damaged records. The rate \
                         applies to new, moved and restarted replicas, never to in-sync replicas. 0 means no \
                         limit.",
         store: |config, value| config.node.catch_up_bytes_per_second = value.number(),
@@ -639,7 +640,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
         kind: Kind::Duration { min: Duration::ZERO, max: Duration::from_secs(60 * 60) },
         default: Is("10s"),
         example: "30s",
-        documentation: "How long a stopping node waits for calls in progress. Its final checkpoint takes \
+        documentation: "How long a stopping node waits for calls in progress. The final checkpoint takes \
                         additional time.",
         store: |config, value| config.node.shutdown_deadline = value.duration(),
     },

@@ -84,8 +84,8 @@ pub(super) fn families(
         gauge(
             "highwater_queue_oldest_message_seconds",
             "Age of the oldest message that waits for a consumer, in seconds, in each queue coordinated by this \
-             node, by queue. 0 if no message waits. It can take up to a minute until a queue without consumers \
-             shows the age of its first message.",
+             node, by queue. 0 if no message waits. A queue without consumers can take up to a minute to \
+             show the age of its first message.",
             &age_seconds,
         ),
     ]

@@ -24,7 +24,7 @@ pub(crate) enum FaultCommand {
     /// Kill a node in a running `dev --nodes` immediately, like kill -9
     #[command(after_help = examples!("highwater dev kill 3"))]
     Kill(FaultArgs),
-    /// Pause a node. Its connections stay open, but it does not answer
+    /// Pause a node, which then keeps its connections open but does not answer
     #[command(after_help = examples!("highwater dev pause 3"))]
     Pause(FaultArgs),
     /// Resume a paused node

@@ -70,7 +70,7 @@ struct FileArgs {
 pub struct DiffArgs {
     #[command(flatten)]
     files: FileArgs,
-    /// Also show the objects of the cluster that no file lists. They do not affect the exit status
+    /// Also show the objects of the cluster that no file lists. Unlisted objects do not affect the exit status
     #[arg(long)]
     unlisted: bool,
 }

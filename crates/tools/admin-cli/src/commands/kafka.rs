@@ -44,7 +44,7 @@ pub struct MoveArgs {
     /// Leave out the topics whose whole name matches this regular expression, such as 'strimzi.*'
     #[arg(long, value_name = "PATTERN")]
     exclude_topics: Option<String>,
-    /// Leave out the groups whose whole name matches this regular expression. They may stay running in Kafka
+    /// Leave out the groups whose whole name matches this regular expression. Those groups may keep running in Kafka
     #[arg(long, value_name = "PATTERN")]
     exclude_groups: Option<String>,
     /// List what would move and what cannot, and change nothing

@@ -39,8 +39,8 @@ pub enum NodeCommand {
         "highwater node remove 3                                  # removes it from the cluster",
     ))]
     Drain(ModeArgs),
-    /// Move all leaders off a node, so that it can be restarted without a service interruption. Its replicas
-    /// stay on the node. Fails if the cluster needs the node for a majority, or with --timeout waits until it does not
+    /// Move all leaders off a node, so that it can be restarted without a service interruption. The replicas stay on
+    /// the node. Fails if the cluster needs the node for a majority, or with --timeout waits until it does not
     #[command(after_help = examples!(
         "highwater node maintenance 2                             # then restart the node",
         "highwater node activate 2                                # when it runs again",

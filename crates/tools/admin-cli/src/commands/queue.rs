@@ -36,7 +36,7 @@ pub struct QueueArgs {
 enum QueueCommand {
     /// Create a queue
     Create(create::CreateArgs),
-    /// Change the settings of a queue. Its messages and consumers stay
+    /// Change the settings of a queue, and keep its messages and consumers
     Alter(alter::AlterArgs),
     /// Put messages into a queue
     Put(put::PutArgs),

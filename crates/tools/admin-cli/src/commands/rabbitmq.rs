@@ -14,7 +14,7 @@ use highwater_client::Client;
 pub enum RabbitmqCommand {
     /// Check a definitions file of RabbitMQ, and create what it contains. Deletes nothing
     Import(files::ImportArgs),
-    /// Print a definitions file that RabbitMQ accepts. It contains the hashes of passwords
+    /// Print a definitions file that RabbitMQ accepts. The file contains the hashes of passwords
     #[command(after_help = examples!("highwater rabbitmq export > definitions.json"))]
     Export(files::ExportArgs),
     /// Move the messages that wait in RabbitMQ into the queues of the same names, and copy its streams

@@ -25,7 +25,8 @@ fn add_default_port(server: &str) -> Result<String, Infallible> {
 /// Options that every command accepts.
 #[derive(Debug, Clone, clap::Args)]
 pub struct GlobalArgs {
-    /// Address of any node, or several comma-separated addresses in case a node is down. They replace those of a profile
+    /// Address of any node, or several comma-separated addresses in case a node is down. These addresses replace a
+    /// profile's
     #[arg(
         long,
         global = true,

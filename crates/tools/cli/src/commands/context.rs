@@ -36,7 +36,7 @@ pub enum ContextCommand {
     },
     /// List the contexts, and mark the default
     List,
-    /// Delete a context. Its profile stays
+    /// Delete a context, but not its profile
     #[command(after_help = examples!("highwater context delete staging"))]
     Delete {
         /// Name of the context

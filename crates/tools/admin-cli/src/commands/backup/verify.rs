@@ -14,7 +14,7 @@ use crate::wait::{PollResult, Wait};
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
     "highwater backup verify",
-    "highwater backup verify --point 812 --skip 40000         # go on after an interruption",
+    "highwater backup verify --point 812 --skip 40000         # continue after an interruption",
 ))]
 pub struct VerifyArgs {
     #[command(flatten)]

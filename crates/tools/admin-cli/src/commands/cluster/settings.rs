@@ -18,7 +18,7 @@ use crate::views::{config_table, configs_json};
 ))]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
 pub struct SetArgs {
-    /// Settings to set; `highwater cluster settings` shows them
+    /// Settings to set: those that `highwater cluster settings` shows, or the defaults of topic settings
     #[arg(group = "change", value_name = "NAME=VALUE", value_parser = config::parse)]
     set: Vec<(String, String)>,
     /// Reset a setting to its default; may be repeated

@@ -23,7 +23,7 @@ use super::limits::{Overflow, parse_size};
 pub(crate) struct AlterArgs {
     /// Name of the queue
     queue: String,
-    /// From now on, keep messages that cannot be processed in this queue. It is created if it does not exist
+    /// From now on, keep messages that cannot be processed in this queue. A missing queue is created
     #[arg(long, group = "change", value_name = "QUEUE")]
     dead_letter_queue: Option<String>,
     /// From now on, delete messages that cannot be processed

@@ -21,8 +21,7 @@ use super::limits::{Overflow, parse_size};
 pub(crate) struct CreateArgs {
     /// Name of the queue
     queue: String,
-    /// Keep messages that cannot be processed in this queue, instead of deleting them. It is created if it does not
-    /// exist
+    /// Keep messages that cannot be processed in this queue, instead of deleting them. A missing queue is created
     #[arg(long, value_name = "QUEUE")]
     dead_letter_queue: Option<String>,
     /// Dead-letter a message that was returned to the queue more often than this, for example because its consumers

@@ -17,11 +17,11 @@ use super::limits::{Overflow, parse_size};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
-    /// Create a policy, or replace the one with the same name. It also applies to queues that are created later
+    /// Create a policy, or replace the one with the same name. A policy also applies to queues that are created later
     Set(SetArgs),
     /// List all policies
     List,
-    /// Delete policies. Their queues keep their own settings
+    /// Delete policies. The queues keep their own settings
     #[command(after_help = examples!("highwater queue policy delete short-lived"))]
     Delete {
         /// Names of the policies
@@ -46,7 +46,7 @@ pub(crate) struct SetArgs {
     /// If several policies match a queue, only the one with the highest priority applies
     #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true)]
     priority: i32,
-    /// Keep messages that cannot be processed in this queue. It is created if it does not exist
+    /// Keep messages that cannot be processed in this queue. A missing queue is created
     #[arg(long, group = "settings", value_name = "QUEUE")]
     dead_letter_queue: Option<String>,
     /// Dead-letter a message that was returned to the queue more often than this

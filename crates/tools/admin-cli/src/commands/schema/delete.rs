@@ -24,7 +24,7 @@ pub struct DeleteArgs {
     /// Number of the version, or latest [default: all versions]
     #[arg(value_name = "VERSION", value_parser = parse_version)]
     number: Option<u32>,
-    /// Remove versions that are already deleted. Their records can no longer be decoded
+    /// Remove versions that are already deleted. Records with these versions can no longer be decoded
     #[arg(long)]
     permanent: bool,
     /// Do not ask for confirmation

@@ -17,7 +17,7 @@ use super::schema_file::SchemaFile;
     "highwater schema register orders-value order.proto --reference money.proto=money:1",
 ))]
 pub struct RegisterArgs {
-    /// Name of the subject, usually TOPIC-value or TOPIC-key. It is created if it does not exist
+    /// Name of the subject, usually TOPIC-value or TOPIC-key. A missing subject is created
     #[arg(value_parser = parse_subject)]
     subject: String,
     #[command(flatten)]
