@@ -50,7 +50,7 @@ impl Cluster {
             let ms = limits::ADMIN_TIMEOUT_MS;
             let why = last.map(|error: BrokerError| format!(" ({error})")).unwrap_or_default();
             let message = format!(
-                "the cluster could not change its metadata within {ms} ms{why}. A change needs a majority of the \
+                "the cluster did not confirm the change within {ms} ms{why}. A change needs a majority of the \
                  nodes: `highwater cluster status` shows which nodes are down. The change may still take place"
             );
             Err(BrokerError::new(ErrorCode::Timeout, message))
