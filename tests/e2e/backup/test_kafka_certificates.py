@@ -48,6 +48,8 @@ def test_old_forms_pass_only_with_the_option_and_from_the_right_authority(direct
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=tmp_path / "ca.pem")
         context.load_cert_chain(tmp_path / f"{certificate}.pem", tmp_path / "key.pem")
         context.maximum_version = version
+        # Like Kafka, the server accepts a client's certificate of version 1.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         context.verify_mode = ssl.CERT_REQUIRED if "--key" in options else ssl.CERT_NONE
 
         def serve():
