@@ -76,6 +76,9 @@ def test_a_service_goes_on_soon_after_an_outage_of_80_seconds_and_stops_during_o
         play(services, lambda: None)
         for bystander in bystanders:
             bystander.wait_for("processed")
+        if "rust" in all_clients:
+            # The leases of the packages outlast the outage. The Rust member's session does not, so it continues at its commit.
+            wait_for("the Rust member has committed", lambda: cluster.json("group lag rust")["lag"] == 0)
         cluster.kill()
         back_at = time.monotonic() + 80
         for service in services:
