@@ -214,6 +214,7 @@ impl Sender {
                 self.values.value_bytes() as u64,
                 self.began,
                 Arc::clone(&self.stats),
+                self.interrupt.clone(),
             ));
             waiting
         });
@@ -229,10 +230,13 @@ async fn count_acks(
     value_bytes: u64,
     began: Instant,
     stats: Arc<Stats>,
+    interrupt: Interrupt,
 ) {
     while let Some((due, delivery)) = waiting.recv().await {
         match delivery.wait().await {
             Ok(_) => stats.add_arrival(value_bytes, due, began.elapsed()),
+            // Ctrl-C closes the producers. The records that were in flight have not failed.
+            Err(ClientError::Closed) if interrupt.is_received() => return,
             Err(error) => stats.add_failure(error),
         }
     }
