@@ -175,6 +175,7 @@ fn errors_have_hints_and_exit_codes() {
         (&["topic", "list", "--bootstrap-server=a:9092"], 2, "tip: use --server"),
         (&["consume", "--topic", "t"], 2, "tip: name the topic without a flag"),
         (&["cluster", "set", "log.retention.hours=24"], 1, "use 'retention.ms', which is in milliseconds"),
+        (&["cluster", "set", "num.partitions=6"], 1, "set 'topic.partitions' in each node's configuration"),
         (&["topic", "list", "--server", "127.0.0.1:1"], 1, "Start a node with `highwater dev`"),
         (&["topic", "list", "--server", "not an address"], 2, "expected host:port"),
     ] {

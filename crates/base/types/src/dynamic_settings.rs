@@ -3,6 +3,7 @@
 //! The settings of nodes are the defaults for topic settings, under the names of the topic settings. Each default can
 //! be changed for the whole cluster and for a single node.
 
+use crate::server_properties;
 use crate::topic_config::{
     ConfigError, DELETION_PROTECTION, REMOTE_STORAGE_ENABLE, SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting,
     SettingType, nearest, renamed,
@@ -307,6 +308,9 @@ pub fn node_setting(name: &str, is_of_one_node: bool) -> Result<&'static Setting
     let all =
         || SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).chain(settings_of_nodes_only()).chain(of_cluster);
     let setting = all().find(|setting| setting.name == name).ok_or_else(|| {
+        if let Some(instead) = server_properties::our_name(name) {
+            return ConfigError::OfNodeConfiguration { name: name.to_owned(), instead };
+        }
         let nearest = nearest(name, all().map(|setting| setting.name));
         renamed(name).unwrap_or_else(|| ConfigError::NotDynamic { name: name.to_owned(), nearest })
     })?;

@@ -27,6 +27,7 @@ pub mod position_text;
 pub mod producer;
 pub mod random;
 mod restore_point;
+pub mod server_properties;
 mod stamp;
 pub mod text_file;
 pub mod time_text;

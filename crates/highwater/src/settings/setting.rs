@@ -3,22 +3,10 @@
 use std::fmt;
 
 use highwater_cli::serve_config::ServeConfig;
+use highwater_types::server_properties;
 
 use super::definitions::SETTINGS;
 use super::value::{Kind, Value};
-
-/// Settings of Kafka's `server.properties`, and their names here.
-const KAFKA_NAMES: [(&str, &str); 9] = [
-    ("advertised.listeners", "advertise.kafka"),
-    ("auto.create.topics.enable", "topic.auto_create"),
-    ("broker.id", "node.id"),
-    ("broker.rack", "node.rack"),
-    ("default.replication.factor", "topic.replication_factor"),
-    ("listeners", "listen.kafka"),
-    ("log.dirs", "data.dir"),
-    ("num.partitions", "topic.partitions"),
-    ("offsets.retention.minutes", "groups.offsets_retention"),
-];
 
 pub(super) const PREFIX: &str = "HIGHWATER_";
 
@@ -79,7 +67,7 @@ impl Setting {
     /// Returns the setting that the user probably meant: the one with this name in Kafka, or with the most similar
     /// name. If no name is similar, returns a setting with the same key in another table.
     pub(super) fn nearest(name: &str) -> Option<&'static Self> {
-        if let Some((_, ours)) = KAFKA_NAMES.iter().find(|(kafkas, _)| *kafkas == name.replace('_', ".")) {
+        if let Some(ours) = server_properties::our_name(name) {
             return Self::find(ours);
         }
         let known = SETTINGS.iter().map(|setting| setting.name);

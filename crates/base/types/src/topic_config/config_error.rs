@@ -33,6 +33,17 @@ pub enum ConfigError {
         /// Name of the topic setting.
         instead: &'static str,
     },
+    /// One of Kafka's broker settings, which has another name here and belongs in a node's configuration.
+    #[error(
+        "'{name}' cannot change while the cluster runs; set '{instead}' in each node's configuration, and \
+         restart the node"
+    )]
+    OfNodeConfiguration {
+        /// The name as entered.
+        name: String,
+        /// Name in the node's configuration.
+        instead: &'static str,
+    },
     /// The name is unknown, or belongs in a node's configuration.
     #[error(
         "'{name}' is not a setting that can change while the cluster runs{}",

@@ -1,5 +1,5 @@
-//! Finds the known name most similar to a mistyped one. This is cheap even for long input, because the input is
-//! compared only with names of similar length.
+//! Finds the setting that a user means by an unknown name: one of Kafka's other names for it, or a mistyped name. The
+//! search is cheap even for long input, because the input is compared only with names of similar length.
 
 use super::{ConfigError, Setting, setting_of_broker_name};
 
