@@ -29,3 +29,28 @@ pub(super) fn with_tip(mut error: clap::Error) -> clap::Error {
     }
     error
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_flag_gets_its_tip() {
+        for (start, flag, tip) in TIPS {
+            let mut command = &crate::cli::command();
+            let mut words: Vec<_> = start.split(' ').collect();
+            for word in &words[1..] {
+                command = command.find_subcommand(word).expect("the command exists");
+            }
+            // A tip for a group of commands is tried with the group's first command.
+            while let Some(first) = command.get_subcommands().next() {
+                words.push(first.get_name());
+                command = first;
+            }
+            words.push(flag);
+            let error = crate::cli::command().try_get_matches_from(&words).expect_err("the flag is unknown");
+            let message = with_tip(error).to_string();
+            assert!(message.contains(tip), "{words:?}: {message}");
+        }
+    }
+}

@@ -1,7 +1,8 @@
-//! Generates the tables of `docs/reference/settings.md`.
+//! Generates the tables of `docs/reference/settings.md`, and checks the manual's table of Kafka's names.
 
 use highwater_harness::{assert_generated, markdown_table};
 use highwater_types::dynamic_settings::{CLUSTER_SETTINGS, GROUP_SETTINGS, settings_of_nodes_only};
+use highwater_types::server_properties;
 use highwater_types::topic_config::{self, Setting, SettingType};
 
 use super::definitions::SETTINGS;
@@ -29,6 +30,17 @@ fn the_reference_has_every_setting_that_can_change_while_the_cluster_runs() {
     assert_generated("settings.md", "ignored", &table(topic_config::SETTINGS_WITHOUT_EFFECT.iter()));
     assert_generated("settings.md", "cluster", &table(CLUSTER_SETTINGS.iter().chain(settings_of_nodes_only())));
     assert_generated("settings.md", "group", &table(GROUP_SETTINGS.iter()));
+}
+
+#[test]
+fn each_of_kafkas_names_leads_to_a_setting_and_has_a_row_in_the_manual() {
+    let page = include_str!("../../../../docs/switch/kafka.md");
+    for (kafkas, ours) in server_properties::NAMES {
+        assert!(SETTINGS.iter().any(|setting| setting.name == ours), "there is no setting {ours}");
+        let has_both =
+            |row: &str| row.starts_with('|') && row.contains(&code(kafkas)) && row.contains(&code(ours));
+        assert!(page.lines().any(has_both), "docs/switch/kafka.md has no row with {kafkas} and {ours}");
+    }
 }
 
 fn table(settings: impl Iterator<Item = &'static Setting>) -> String {
