@@ -255,10 +255,12 @@ impl Cluster {
     fn update_nodes(&self, response: &DescribeClusterResponse) {
         self.connections.set_external_addresses(&response.external_addresses);
         let mut cache = self.cache.write();
-        if cache.update_nodes(&response.nodes) {
-            let addresses = cache.addresses();
-            drop(cache);
-            self.connections.set_nodes(addresses);
+        let is_news = cache.update_nodes(&response.nodes);
+        let addresses = cache.addresses();
+        drop(cache);
+        // Also without news: a leader hint gives a new address only to the cache.
+        self.connections.set_nodes(addresses);
+        if is_news {
             self.announce();
         }
     }
@@ -275,4 +277,29 @@ impl Cluster {
 /// Returns a random duration between `wait / 2` and `wait`.
 fn jittered(wait: Duration, config: &ClientConfig) -> Duration {
     highwater_types::Backoff::new(wait, wait, Arc::clone(&config.random)).next_wait()
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_proto::v1::NodeDescription;
+    use highwater_types::PartitionIndex;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_node_whose_new_address_was_first_in_a_leader_hint_replaces_a_failed_server() {
+        let cluster = Cluster::new(&ClientConfig::new(["old:1"])).expect("an address");
+        let listed_at = |address: &str| DescribeClusterResponse {
+            nodes: vec![NodeDescription { node_id: 1, address: address.into() }],
+            ..Default::default()
+        };
+        cluster.update_nodes(&listed_at("old:1"));
+
+        let key = PartitionKey { topic: "t".into(), topic_id: "id".into(), partition: PartitionIndex(0) };
+        cluster.on_forwarded(&key, &LeaderHint { node_id: 1, address: "new:1".into() });
+        cluster.update_nodes(&listed_at("new:1"));
+
+        cluster.connections.mark_failed(&"old:1".into());
+        assert_eq!(&*cluster.connections.current(), "new:1");
+    }
 }

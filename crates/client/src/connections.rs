@@ -182,6 +182,9 @@ impl Connections {
             }
         }
         let mut pool = self.pool.lock();
+        if pool.addresses == addresses {
+            return;
+        }
         let current = &pool.addresses[pool.current];
         pool.current = addresses.iter().position(|address| address == current).unwrap_or(0);
         pool.addresses = addresses;
