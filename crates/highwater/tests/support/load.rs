@@ -16,6 +16,8 @@ const TOPIC: &str = "orders";
 pub(crate) const PARTITIONS: u32 = 3;
 /// Time between two records.
 const INTERVAL: Duration = Duration::from_millis(5);
+/// A consumer retries without end, so its last error is printed after a silence of this length.
+const SILENCE_REPORTED: Duration = Duration::from_secs(20);
 
 /// The records written and read by all clients, and the pauses between acknowledgements.
 #[derive(Default)]
@@ -156,11 +158,16 @@ async fn produce(client: Client, number: u32, records: Arc<Mutex<Records>>, stop
     outcomes.join_all().await;
 }
 
+#[expect(clippy::print_stderr, reason = "it explains a failure")]
 async fn consume(client: Client, number: u32, records: Arc<Mutex<Records>>) {
     let config = ConsumerConfig::starting_at(StartPosition::Earliest);
     let mut consumer = client.consumer(TOPIC, &[], config).await.expect("the topic exists");
     loop {
-        match consumer.next_batch().await {
+        let Ok(batch) = tokio::time::timeout(SILENCE_REPORTED, consumer.next_batch()).await else {
+            eprintln!("consumer {number} gets nothing: {:?}, {:?}", consumer.last_error(), consumer.lag());
+            continue;
+        };
+        match batch {
             Ok(Some(batch)) => {
                 let read = batch.records.iter();
                 let read =
