@@ -21,7 +21,7 @@ import (
 )
 
 // Version is the version of this package.
-const Version = "0.6.0"
+const Version = "0.7.0"
 
 // Options are for [Connect]. Each has a default.
 type Options struct {

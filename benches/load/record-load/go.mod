@@ -8,7 +8,7 @@ replace highwater => ../../../clients/go
 require (
 	github.com/nats-io/nats.go v1.56.0
 	google.golang.org/grpc v1.86.0
-	highwater v0.6.0
+	highwater v0.7.0
 )
 
 require (

@@ -4,7 +4,7 @@ go 1.27.0
 
 replace highwater => ../../../../../clients/go
 
-require highwater v0.6.0
+require highwater v0.7.0
 
 require (
 	github.com/BurntSushi/toml v1.6.0 // indirect
