@@ -20,6 +20,12 @@ def declare(node: Cluster) -> None:
     produce(node, "accounts --format json", ['{"key":"cy","value":null}'])
 
 
+def erase_one(node: Cluster) -> None:
+    create(node, "people", 1, "keyed=true")
+    produce(node, "people -K :", ["ada:London", "alan:Wilmslow", "ada:Marylebone"])
+    node.run("topic erase people ada")
+
+
 def wait_for_the_index(node: Cluster) -> None:
     wait_for("all keys are indexed", lambda: metric(node, 'highwater_key_index_lag{topic="accounts"}') == 0, watching=node)
     assert len({file.parent for file in node.data().glob("topics/*/*/keys/*")}) == 2, "a partition has no index file"

@@ -1,7 +1,7 @@
 //! Verifies that this build can open data directories written by released builds, and continue writing to them.
 //! The released nodes were killed, so the test also covers recovery. Since version 0.3.0, an archive also has a bucket.
 //! Since 0.4.0, its topic `direct` has two direct writes: a checkpoint lists one, and the journal points to the other.
-//! Since 0.5.0, its checkpoint is compressed.
+//! Since 0.5.0, its checkpoint is compressed. Since 0.6.0, it has an erased key and a recovered node.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,7 +10,7 @@ use highwater_harness::{TestNode, wait_for};
 use serde_json::Value;
 
 use crate::released::identities::assert_identities_hold;
-use crate::released::keys::{assert_index_files_are_used, assert_keys_hold};
+use crate::released::keys::{assert_erasure_holds, assert_index_files_are_used, assert_keys_hold};
 use crate::released::ordered_queues::{assert_key_is_held, assert_key_returns, assert_lease_holds};
 use crate::released::queues_and_access::{
     QUEUES, assert_lists_hold, assert_queues_hold, assert_share_group_holds,
@@ -96,6 +96,27 @@ fn keys_are_read_and_conditions_hold_with_the_released_index_files() {
         let node = serve(folder.path(), &[]);
         assert_keys_hold(&node, &folder.path().join("expected"));
         assert_index_files_are_used(&node);
+    }
+}
+
+#[test]
+fn a_key_that_a_released_node_has_erased_stays_erased_after_an_upgrade_and_after_a_restore() {
+    for folder in unpack_those_with("expected/people.jsonl") {
+        assert_erasure_holds(&serve(folder.path(), &[]));
+        assert_erasure_holds(&restore_on_empty_node(folder.path(), &[]));
+    }
+}
+
+#[test]
+fn a_partition_that_a_released_node_has_recovered_opens_and_accepts_new_records() {
+    for unpacked in unpack_those_with("recovered") {
+        let folder = unpacked.path().join("recovered");
+        let node = serve(&folder, &[]);
+        assert_eq!(assert_records_hold(&node, &folder.join("expected")), ["pair"]);
+        let produced = node.feed(&["produce", "pair"], b"one more\n");
+        assert!(produced.status.success(), "{}", stderr(&produced));
+        drop(node);
+        assert_eq!(records(&serve(&folder, &[]), "pair").len(), 3);
     }
 }
 
@@ -228,7 +249,8 @@ fn continue_and_restore(folder: &Path) {
     }
     drop(node);
     let (cluster, number) = (old["cluster_id"].as_str().expect("an id"), old["number"].to_string());
-    restore(folder, &["--from", cluster, "--point", &number]);
+    // The table has been compacted on request since then.
+    restore(folder, &["--from", cluster, "--point", &number, "--allow-erased-keys"]);
 }
 
 fn restore_on_empty_node(folder: &Path, choice: &[&str]) -> Node {

@@ -32,6 +32,16 @@ pub(super) fn assert_keys_hold(node: &Node, expected: &Path) {
     }
 }
 
+/// Checks that the erased key has no records, and counts as new.
+pub(super) fn assert_erasure_holds(node: &Node) {
+    let values = node.stdout(&["consume", "people", "--from", "earliest", "--until-end"]);
+    assert_eq!(values.trim(), "Wilmslow");
+    for (key, code) in [("alan", CHANGED), ("ada", 0), ("ada", CHANGED)] {
+        let produced = node.feed(&["produce", "people", "--key", key, "--if-new"], b"new\n");
+        assert_eq!(produced.status.code(), Some(code), "{key}: {}", stderr(&produced));
+    }
+}
+
 /// A node that cannot use an index file reads the log instead, so only the metric shows the difference. Call this after
 /// the first reads, which load the files, and within the 30 seconds after which the node would write new ones.
 pub(super) fn assert_index_files_are_used(node: &Node) {
