@@ -6,7 +6,7 @@ mod full_disk_start;
 mod full_disks;
 mod healing;
 pub(crate) mod quarantine;
-mod replaced_disks;
+pub(crate) mod replaced_disks;
 mod simulated_node;
 mod stalled_disk;
 mod survivors;

@@ -188,11 +188,7 @@ fn produce_warns_about_timestamps_in_seconds() {
     );
     let said = stderr(&produced);
     assert!(produced.status.success(), "{said}");
-    for part in [
-        "warning: stdin, line 2: timestamp 1766000000 is 1970-01-21",
-        "looks like seconds",
-        "t deletes it soon, because it keeps records for 7d",
-    ] {
+    for part in ["warning: stdin, line 2: timestamp 1766000000 is 1970-01-21", "looks like seconds"] {
         assert!(said.contains(part), "{part}: {said}");
     }
 }

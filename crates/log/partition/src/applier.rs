@@ -19,6 +19,7 @@ use crate::command::PartitionCommand;
 use crate::compaction::{CompactionGoals, GoalsMessage};
 use crate::keys::ErasureState;
 use crate::producer_state::ProducerState;
+use crate::record_ages::{AgesMessage, RecordAges};
 use crate::transaction_state::{TransactionState, TransactionsMessage};
 use crate::waiters::Waiters;
 
@@ -38,6 +39,7 @@ pub struct AppliedState {
     pub(crate) erasure: Mutex<ErasureState>,
     pub(crate) transactions: Mutex<TransactionState>,
     pub(crate) archive: ArchiveState,
+    pub(crate) ages: Mutex<RecordAges>,
     /// Each fetch of any topic needs these two, so they take no lock.
     has_transactions: AtomicBool,
     first_open: AtomicI64,
@@ -85,6 +87,7 @@ impl PartitionApplier {
                 transactions.log_start = transactions.log_start.max(offset);
                 transactions.long_aborts.forget_below(self.state.archive.needed_from(offset));
                 self.state.archive.raise_start(offset);
+                self.state.ages.lock().forget_below(self.state.archive.needed_from(offset));
                 // The log ignores offsets below the current log start, and caps offsets at the high
                 // watermark.
                 Applied { log_start: Some(offset), ..Applied::default() }
@@ -104,6 +107,10 @@ impl PartitionApplier {
             },
             Ok(PartitionCommand::EraseKeys(steps)) => {
                 self.state.erasure.lock().raise(steps);
+                Applied::default()
+            }
+            Ok(PartitionCommand::DateRecords(marks)) => {
+                self.state.ages.lock().extend(marks);
                 Applied::default()
             }
             Ok(PartitionCommand::Barrier) => Applied::default(),
@@ -172,12 +179,13 @@ impl Applier for PartitionApplier {
             manifest,
             transactions,
             producers: self.state.producers.lock().snapshot(),
+            ages: self.state.ages.lock().snapshot(),
         };
         Bytes::from(snapshot.encode_to_vec())
     }
 
     fn restore(&mut self, state: &[u8]) -> Result<(), RestoreError> {
-        let Decoded { mut producers, goals, erasure, transactions, manifest } =
+        let Decoded { mut producers, goals, erasure, transactions, manifest, ages } =
             if state.is_empty() { Default::default() } else { decode(state)? };
         producers.keep_until_marker(transactions.open().map(|open| open.producer));
         *self.state.transactions.lock() = transactions;
@@ -186,6 +194,7 @@ impl Applier for PartitionApplier {
             if mutant!(DedupForgotten) { ProducerState::default() } else { producers };
         *self.state.compaction.lock() = goals;
         *self.state.erasure.lock() = erasure;
+        *self.state.ages.lock() = ages;
         self.state.archive.restore(manifest);
         self.new_bytes = 0;
         self.log_start_moved = false;
@@ -222,6 +231,7 @@ pub(crate) fn for_restore(
 pub fn state_with_gaps(records_end: Offset) -> Bytes {
     let (applier, applied) = PartitionApplier::new();
     applied.transactions.lock().records_end = Some(records_end);
+    *applied.ages.lock() = RecordAges::restore(None);
     applier.snapshot()
 }
 
@@ -246,10 +256,11 @@ struct Decoded {
     erasure: ErasureState,
     transactions: TransactionState,
     manifest: Option<Manifest>,
+    ages: RecordAges,
 }
 
 fn decode(encoded: &[u8]) -> Result<Decoded, RestoreError> {
-    let Snapshot { version, producers, compaction, transactions, manifest, erasure } =
+    let Snapshot { version, producers, compaction, transactions, manifest, erasure, ages } =
         Snapshot::decode(encoded).map_err(|error| RestoreError(error.to_string()))?;
     if !(SNAPSHOT_VERSION..=MANIFEST_VERSION).contains(&version) {
         return Err(RestoreError(format!(
@@ -263,6 +274,7 @@ fn decode(encoded: &[u8]) -> Result<Decoded, RestoreError> {
         producers,
         goals: compaction.unwrap_or_default().into(),
         erasure: erasure.unwrap_or_default(),
+        ages: RecordAges::restore(ages),
         transactions: transactions.map(TransactionState::restore).transpose()?.unwrap_or_default(),
         manifest,
     })
@@ -287,4 +299,6 @@ struct Snapshot {
     /// Absent until a key is erased, which needs a feature level.
     #[prost(message, optional, tag = "6")]
     erasure: Option<ErasureState>,
+    #[prost(message, optional, tag = "7")]
+    ages: Option<AgesMessage>,
 }

@@ -1,5 +1,5 @@
 //! Tells by when records had arrived, whatever their timestamps say. Local retention goes by the earlier of the two times, so that
-//! a timestamp in the future keeps nothing on the nodes. Deletion goes only by timestamps, as in Kafka.
+//! a timestamp in the future keeps nothing on the nodes. Deletion goes by the later one, with [`crate::record_ages`].
 
 use highwater_storage::segment::SegmentInfo;
 use highwater_types::{Offset, TimestampMs};

@@ -7,7 +7,7 @@ use highwater_archive::ManifestChange;
 use highwater_types::Offset;
 use prost::Message as _;
 
-use crate::{CompactionGoals, ErasureSteps};
+use crate::{AgeMark, CompactionGoals, ErasureSteps};
 
 /// Version of the encoding.
 const VERSION: u32 = 1;
@@ -25,6 +25,8 @@ pub enum PartitionCommand {
     /// A no-op. Once it is applied, all entries proposed before it in the same term have been applied as
     /// well.
     Barrier,
+    /// Says by when records had arrived.
+    DateRecords(Vec<AgeMark>),
     /// Raises the goals of compaction.
     Compact(CompactionGoals),
     /// Moves the erasure of keys on.
@@ -82,7 +84,8 @@ impl PartitionCommand {
             Self::Compact(goals) => wire::Body::Compact(goals.into()),
             Self::ChangeManifest(ref change) => wire::Body::ChangeManifest(change.encode()),
             Self::EraseKeys(steps) => wire::Body::EraseKeys(steps),
-            Self::Barrier => wire::Body::Barrier(wire::Barrier {}),
+            Self::Barrier => wire::Body::Barrier(wire::Barrier::default()),
+            Self::DateRecords(ref marks) => wire::Body::Barrier(wire::Barrier { marks: marks.clone() }),
         };
         let command = wire::Command { version: VERSION, body: Some(body) };
         Bytes::from(command.encode_to_vec())
@@ -103,7 +106,10 @@ impl PartitionCommand {
             Some(wire::Body::SetLogStart(set)) => {
                 Ok(Self::SetLogStart { offset: Offset(set.offset), reason: set.reason() })
             }
-            Some(wire::Body::Barrier(wire::Barrier {})) => Ok(Self::Barrier),
+            Some(wire::Body::Barrier(barrier)) if !barrier.marks.is_empty() => {
+                Ok(Self::DateRecords(barrier.marks))
+            }
+            Some(wire::Body::Barrier(_)) => Ok(Self::Barrier),
             Some(wire::Body::Compact(goals)) => Ok(Self::Compact(goals.into())),
             Some(wire::Body::EraseKeys(steps)) => Ok(Self::EraseKeys(steps)),
             Some(wire::Body::ChangeManifest(change)) => ManifestChange::decode(&change)
@@ -149,8 +155,13 @@ mod wire {
         pub(super) reason: i32,
     }
 
-    #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-    pub(super) struct Barrier {}
+    /// Also carries the commands that a replica may miss without harm. They need no feature level, because a build that
+    /// does not know them sees a barrier.
+    #[derive(Clone, PartialEq, Eq, prost::Message)]
+    pub(super) struct Barrier {
+        #[prost(message, repeated, tag = "1")]
+        pub(super) marks: Vec<crate::AgeMark>,
+    }
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ use crate::log_version::LogInstance;
 use crate::new_record::NewRecord;
 use crate::producer_state::FirstSequence;
 use crate::replica::{Proposal, RaftGroupStatus, Replica};
+use crate::retention::SeenEnd;
 use crate::traffic::Traffic;
 use crate::validation;
 
@@ -49,6 +50,8 @@ pub(crate) struct Inner<R> {
     pub(crate) in_flight_bytes: Arc<Semaphore>,
     /// Since when this process has known the expiry mark at this offset.
     pub(crate) expiry_mark_seen: Mutex<Option<(Instant, Offset)>>,
+    /// The high watermark that retention has seen last, and when it first saw it.
+    pub(crate) seen_end: Mutex<Option<SeenEnd>>,
     /// Boxed, so that other partitions stay small.
     pub(crate) keyed: OnceLock<Box<Keyed>>,
 }
@@ -102,6 +105,7 @@ impl<R: Replica> Partition<R> {
                 queue: AppendQueue::default(),
                 in_flight_bytes: Arc::new(Semaphore::new(PARTITION_IN_FLIGHT_BYTES_MAX)),
                 expiry_mark_seen: Mutex::new(None),
+                seen_end: Mutex::new(None),
                 keyed: OnceLock::new(),
             }),
         }
@@ -298,8 +302,17 @@ impl<R: Replica> Inner<R> {
 
     /// Proposes a command and waits until it is applied.
     pub(crate) async fn propose(&self, command: PartitionCommand) -> Result<(), PartitionError> {
+        self.propose_in(None, command).await
+    }
+
+    /// Like [`Inner::propose`], but fails if this node leads in another `term` than the given one.
+    pub(crate) async fn propose_in(
+        &self,
+        term: Option<Term>,
+        command: PartitionCommand,
+    ) -> Result<(), PartitionError> {
         let proposals = vec![Proposal::Control(command.encode())];
-        for handle in self.replica.propose_many(None, proposals).await {
+        for handle in self.replica.propose_many(term, proposals).await {
             handle.await?;
         }
         Ok(())

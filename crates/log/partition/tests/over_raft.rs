@@ -211,7 +211,7 @@ async fn the_log_start_moves_by_committed_entries_and_survives_a_power_cut() {
         retention_bytes: Some(20 << 10),
         ..TopicConfig::default()
     }));
-    let pass = node.partition.check_retention(START, None).unwrap();
+    let pass = node.partition.check_retention(Some(START), None).unwrap();
     let (retained_from, reason) = pass.due.unwrap();
     node.partition.move_log_start(retained_from, reason, soon()).await.unwrap();
     assert_eq!(reason, LogStartReason::RetentionBytes);

@@ -13,12 +13,15 @@ use highwater_storage::{Durability, LogId, NewEntry, NewPayload, RaftLogOptions,
 use highwater_types::{
     Clock as _, PartitionId, PartitionIndex, RaftGroupId, RaftIndex, SystemClock, SystemRandom, Term, TopicId,
 };
+use tokio::time::sleep;
 
+use crate::disks::replaced_disks::{lead_on, lose_disk, replace};
 use crate::support::broker_on_store::{open, small_journal};
-use crate::support::simulated::NOW;
+use crate::support::simulated::{NOW, seeded};
 use crate::support::simulated_cluster::SimulatedCluster;
 use crate::support::{
-    TestNode, append, append_at, batch, bounds, busy_upkeep, data, describe, fetch, log_files, values,
+    TestNode, append, append_at, batch, bounds, busy_upkeep, data, describe, fetch, log_files,
+    until_healthy_at, values,
 };
 
 const SMALL_SEGMENTS: (&str, &str) = ("segment.bytes", "8192");
@@ -69,7 +72,7 @@ async fn retention_by_size_deletes_the_oldest_segments_and_their_files() {
 async fn retention_by_age_deletes_old_segments_and_offsets_continue() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let node = TestNode::start_in(directory, busy_upkeep).await;
-    let settings = [SMALL_SEGMENTS, ("retention.ms", "30000"), ("segment.ms", "1")];
+    let settings = [SMALL_SEGMENTS, ("retention.ms", "300"), ("segment.ms", "1")];
     let topic = node.create("orders", 1, &settings).await;
     let mut log = node.log().await;
     let minute_ago = SystemClock.now().before(Duration::from_secs(60));
@@ -83,6 +86,38 @@ async fn retention_by_age_deletes_old_segments_and_offsets_continue() {
     .await;
     until("its file is freed", || log_bytes(&files) == 0).await;
     assert_eq!(append(&mut log, "orders", 0, b"next").await, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn backdated_records_live_for_the_retention_from_their_arrival_also_on_a_new_replica() {
+    const MINUTE: Duration = Duration::from_secs(60);
+    let (cluster, mut nodes) = SimulatedCluster::start().await;
+    let configs = [("retention.ms".to_owned(), "240000".to_owned())].into();
+    let create =
+        v1::CreateTopicRequest { name: "orders".to_owned(), partitions: 1, configs, ..Default::default() };
+    nodes[0].admin().create_topic(create).await.expect("created");
+    let last_month = NOW.before(30 * 24 * 60 * MINUTE);
+    append_at(&mut nodes[0].log(), "orders", 0, b"first", last_month).await;
+    sleep(2 * MINUTE).await;
+    append_at(&mut nodes[0].log(), "orders", 0, b"second", last_month).await;
+
+    lose_disk(&cluster, 3, nodes.remove(2)).await;
+    nodes.push(replace(&cluster, 3, &nodes[0]).await);
+    until_healthy_at(nodes[0].admin(), 3).await;
+    nodes[0].client(seeded(1)).admin().alter_cluster_settings(without_balancer()).await.expect("set");
+    lead_on(&nodes[0], "orders", 0, 3).await;
+    let expiry = NOW.0 + 240_000;
+    let until =
+        |time_ms: i64| sleep(Duration::from_millis((time_ms - cluster.now().0).try_into().expect("ahead")));
+    until(expiry - 5000).await;
+    assert_eq!(bounds(&mut nodes[0].log(), "orders", 0).await, Ok((0, 2)));
+    until(expiry + 45_000).await;
+    assert_eq!(bounds(&mut nodes[0].log(), "orders", 0).await, Ok((1, 2)));
+}
+
+fn without_balancer() -> v1::AlterClusterSettingsRequest {
+    let set = [("balance.enable".to_owned(), "false".to_owned())].into();
+    v1::AlterClusterSettingsRequest { set, ..Default::default() }
 }
 
 #[tokio::test]

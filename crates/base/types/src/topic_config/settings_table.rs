@@ -255,8 +255,8 @@ pub const SETTINGS: &[Setting] = &[
         name: "retention.ms",
         kind: SettingType::Number { min: -1, max: i64::MAX },
         default: "604800000",
-        documentation: "Age above which segments are removed, by the largest timestamp in them; -1 \
-                        keeps them forever.",
+        documentation: "Time for which a record is kept, counted from its arrival or from its timestamp, whichever \
+                        is later; -1 keeps records forever.",
         store: |config, value| config.retention_ms = value.optional(),
     },
     Setting {
@@ -271,7 +271,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: SettingType::Number { min: 1, max: i64::MAX },
         default: "604800000",
         documentation: "Age at which a new segment is started even if the old one is not full, so that \
-                        retention can remove the old one.",
+                        retention can remove the old one. A shorter retention.ms lowers it.",
         store: |config, value| config.segment_ms = value.number(),
     },
 ];

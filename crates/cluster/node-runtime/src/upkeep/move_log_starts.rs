@@ -1,4 +1,5 @@
-//! Commits the log starts that this node's leaders have chosen, and lets its full followers learn those of their leaders.
+//! Commits the log starts that this node's leaders have chosen, and the ages of records from which later ones follow. Lets
+//! the node's full followers learn the log starts of their leaders.
 //!
 //! Each partition works in a task of its own, so that one which cannot commit delays no other (R29).
 
@@ -6,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_consensus::RaftGroup;
-use highwater_partition::{LogStartReason, Partition, PartitionError};
+use highwater_partition::{AgeMark, LogStartReason, Partition, PartitionError};
 use highwater_types::{Offset, PartitionId, limits};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -14,11 +15,18 @@ use tokio::time::{Instant, timeout_at};
 /// A round waits this long for its moves, so that it usually frees their segments too.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The moves in progress, at most one for each partition. They end when this is dropped.
+/// The work in progress, at most one of each kind for each partition. It ends when this is dropped.
 #[derive(Default)]
 pub(super) struct LogStartMoves {
-    running: BTreeSet<PartitionId>,
-    tasks: JoinSet<PartitionId>,
+    running: BTreeSet<(PartitionId, Work)>,
+    tasks: JoinSet<(PartitionId, Work)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Work {
+    Move,
+    /// Marks that wait for a full disk must not delay the move that frees it.
+    Date,
 }
 
 impl LogStartMoves {
@@ -31,24 +39,37 @@ impl LogStartMoves {
             return;
         };
         if partition.status().is_leader {
-            self.begin(partition.id(), commit(partition.clone(), start, reason));
+            self.begin((partition.id(), Work::Move), commit(partition.clone(), start, reason));
         }
+    }
+
+    /// Begins to commit the marks that retention has made.
+    pub(super) fn date_records(&mut self, partition: &Partition, marks: Vec<AgeMark>) {
+        if marks.is_empty() {
+            return;
+        }
+        let partition = partition.clone();
+        self.begin((partition.id(), Work::Date), async move {
+            if let Err(error) = partition.date_records(marks).await {
+                tracing::debug!(partition = %partition.id(), %error, "the ages of records will be stored later");
+            }
+        });
     }
 
     /// Begins to ask a follower's leader where the log starts.
     pub(super) fn follow(&mut self, partition: PartitionId, group: RaftGroup) {
-        self.begin(partition, async move {
+        self.begin((partition, Work::Move), async move {
             if let Some(log_start) = group.follow_log_starts().await {
                 tracing::info!(%partition, %log_start, "a replica without room deletes records ahead of its log");
             }
         });
     }
 
-    fn begin(&mut self, partition: PartitionId, work: impl Future<Output = ()> + Send + 'static) {
-        if self.running.insert(partition) {
+    fn begin(&mut self, key: (PartitionId, Work), work: impl Future<Output = ()> + Send + 'static) {
+        if self.running.insert(key) {
             self.tasks.spawn(async move {
                 work.await;
-                partition
+                key
             });
         }
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_controller::{FeatureLevel, TopicRecord};
-use highwater_partition::{ArchiverOptions, LogStartReason, Partition};
+use highwater_partition::{ArchiverOptions, Partition, RetentionPass};
 use highwater_types::dynamic_settings::{BACKUP_INTERVAL, DISK_NEARLY_FULL};
 use highwater_types::{Clock, NodeId, Offset, PartitionId, RestorePointId, TimestampMs};
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -103,13 +103,15 @@ impl Maintenance {
             let is_on =
                 |node: &NodeId| image.partition(partition.id()).is_some_and(|record| record.is_held_by(*node));
             let awaits_uploads = can_await_uploads && !full_disks.iter().any(is_on);
-            let due = match awaits_uploads {
+            let pass = match awaits_uploads {
                 _ if may_wait_for_settings && !has_current_settings(&self.cluster, &partition) => None,
                 true if is_point_due => None,
                 true => self.check_retention(&partition, partition.uploaded_end(options)),
                 false => self.check_retention(&partition, None),
             };
+            let RetentionPass { due, marks, .. } = pass.unwrap_or_default();
             self.moves.commit(&partition, due);
+            self.moves.date_records(&partition, marks);
             partition.forget_idle_producers();
             if let Err(error) = partition.log().roll_for_purge() {
                 tracing::warn!(partition = %partition.id(), %error, "a segment could not be sealed and will be tried again");
@@ -135,15 +137,11 @@ impl Maintenance {
         self.erasure.erase_if_due().await;
     }
 
-    fn check_retention(
-        &self,
-        partition: &Partition,
-        uploaded_end: Option<Offset>,
-    ) -> Option<(Offset, LogStartReason)> {
-        let pass = partition.check_retention(self.expiry_time(), uploaded_end).inspect_err(|error| {
+    fn check_retention(&self, partition: &Partition, uploaded_end: Option<Offset>) -> Option<RetentionPass> {
+        let pass = partition.check_retention(self.clock.trusted(), uploaded_end).inspect_err(|error| {
             tracing::warn!(partition = %partition.id(), %error, "retention failed and will be tried again");
         });
-        pass.ok()?.due
+        pass.ok()
     }
 
     async fn free_segments(&mut self) {
@@ -166,7 +164,7 @@ impl Maintenance {
         }
     }
 
-    /// Until the nodes agree on the time, nothing is old (R24). Limits on size still apply.
+    /// Until the nodes agree on the time, nothing is old (R24).
     fn expiry_time(&self) -> TimestampMs {
         self.clock.trusted().unwrap_or(TimestampMs(0))
     }

@@ -3,7 +3,7 @@
 use highwater_types::{ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
 use super::*;
-use crate::{ActiveProducer, RetentionPass};
+use crate::ActiveProducer;
 
 fn keyed(keys: &[Option<&str>]) -> Batch {
     let mut builder = BatchBuilder::new();
@@ -24,9 +24,7 @@ async fn a_compacted_topic_rejects_records_without_a_key_and_keeps_all_others() 
     assert_eq!(rejected, missing(&[0]));
 
     scenario.replica.roll();
-    let later = TimestampMs(START.0 + 90_000);
-    let pass = scenario.partition.check_retention(later, None);
-    assert_eq!(pass, Ok(RetentionPass::default()));
+    assert_eq!(expired_end_much_later(&scenario), None);
     assert_eq!(scenario.partition.describe().watermarks.high_watermark(), Offset(2));
 }
 
@@ -35,9 +33,13 @@ async fn a_topic_that_is_compacted_and_deleted_has_retention() {
     let scenario = Scenario::new(&[("cleanup.policy", "compact,delete"), ("retention.ms", "1000")]);
     scenario.append(keyed(&[Some("a")])).await.unwrap();
     scenario.replica.roll();
-    let later = TimestampMs(START.0 + 90_000);
-    let pass = scenario.partition.check_retention(later, None).unwrap();
-    assert_eq!(pass.due.map(|(offset, _)| offset), Some(Offset(1)));
+    assert_eq!(expired_end_much_later(&scenario), Some(Offset(1)));
+}
+
+fn expired_end_much_later(scenario: &Scenario) -> Option<Offset> {
+    scenario.partition.check_retention(Some(START), None).unwrap();
+    let pass = scenario.partition.check_retention(Some(TimestampMs(START.0 + 90_000)), None).unwrap();
+    pass.due.map(|(offset, _)| offset)
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,7 +8,7 @@ use crate::replica::RaftGroupStatus;
 use crate::{DeleteBefore, LogStartReason, RetentionPass};
 
 /// Creates three segments, each with one batch of two records. The batches start at offsets 0, 2 and 4, and
-/// their timestamps are one second apart. The last segment is active.
+/// they arrive one second apart, with the time as their timestamp. The last segment is active.
 async fn three_segments(settings: &[(&str, &str)]) -> Scenario {
     let scenario = Scenario::new(settings);
     for second in 0..3 {
@@ -17,13 +17,21 @@ async fn three_segments(settings: &[(&str, &str)]) -> Scenario {
         }
         let time = START.0 + second * 1000;
         scenario.append(batch_at(&[time, time])).await.unwrap();
+        date(&scenario, second * 1000).await;
     }
     scenario
 }
 
+async fn date(scenario: &Scenario, after_ms: i64) -> RetentionPass {
+    let pass = scenario.partition.check_retention(Some(TimestampMs(START.0 + after_ms)), None).unwrap();
+    if !pass.marks.is_empty() {
+        scenario.partition.date_records(pass.marks.clone()).await.unwrap();
+    }
+    pass
+}
+
 async fn enforce(scenario: &Scenario, after_ms: i64) -> RetentionPass {
-    let now = TimestampMs(START.0 + after_ms);
-    let pass = scenario.partition.check_retention(now, None).unwrap();
+    let pass = date(scenario, after_ms).await;
     if let Some((offset, reason)) = pass.due {
         scenario.partition.move_log_start(offset, reason, in_a_minute()).await.unwrap();
     }
@@ -74,15 +82,33 @@ async fn size_retention_keeps_at_least_the_stated_bytes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_segment_without_timestamps_goes_with_the_next_expired_one() {
+async fn a_record_lives_for_the_retention_from_its_arrival_or_from_a_later_timestamp() {
+    for (timestamp, last_ms) in [(-1, 10_000), (START.0 - 90_000, 10_000), (START.0 + 5000, 15_000)] {
+        let scenario = Scenario::new(&[("retention.ms", "10000")]);
+        scenario.append(batch_at(&[timestamp])).await.unwrap();
+        for after_ms in [0, last_ms] {
+            assert_eq!(enforce(&scenario, after_ms).await.due, None, "{timestamp} after {after_ms} ms");
+        }
+        let moved = enforce(&scenario, last_ms + 1).await.due;
+        assert_eq!(moved, Some((Offset(1), LogStartReason::RetentionTime)), "{timestamp}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn records_expire_although_their_segment_keeps_getting_new_ones() {
     let scenario = Scenario::new(&[("retention.ms", "10000")]);
-    scenario.append(batch_at(&[-1])).await.unwrap();
-    scenario.replica.roll();
-    assert_eq!(enforce(&scenario, 90_000).await.due, None);
-    scenario.append(batch_at(&[START.0])).await.unwrap();
-    scenario.replica.roll();
-    let moved = enforce(&scenario, 90_000).await.due;
-    assert_eq!(moved, Some((Offset(2), LogStartReason::RetentionTime)));
+    for second in 0..60 {
+        scenario.append(batch_at(&[START.0 + second * 1000])).await.unwrap();
+        enforce(&scenario, second * 1000).await;
+        assert_eq!(scenario.partition.log_start(), Offset((second - 10).max(0)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_expires_or_is_dated_without_a_trusted_time() {
+    let scenario = Scenario::new(&[("retention.ms", "1")]);
+    scenario.append(batch_at(&[0])).await.unwrap();
+    assert_eq!(scenario.partition.check_retention(None, None).unwrap(), RetentionPass::default());
 }
 
 #[tokio::test(start_paused = true)]
@@ -90,8 +116,7 @@ async fn a_segment_that_is_due_is_rolled() {
     let scenario = three_segments(&[("retention.ms", "-1")]).await;
     scenario.replica.expire_segment();
     let pass = enforce(&scenario, 0).await;
-    let rolled = RetentionPass { rolled: true, due: None };
-    assert_eq!(pass, rolled);
+    assert_eq!((pass.rolled, pass.due), (true, None));
 }
 
 #[tokio::test(start_paused = true)]

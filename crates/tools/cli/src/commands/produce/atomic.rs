@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_client::v1::TopicDescription;
 use highwater_client::{Client, ClientError, ProducerConfig, ProducerRecord, TransactionConfig};
-use highwater_types::{Clock as _, Random as _, SystemClock, SystemRandom};
+use highwater_types::{Random as _, SystemRandom};
 
 use super::failures::Cause;
 use super::input::{Input, Item};
@@ -76,7 +76,7 @@ pub(super) async fn send_all(
             Item::Record(location, record) => {
                 record
                     .timestamp
-                    .and_then(|time| warnings.check(location, time, SystemClock.now()))
+                    .and_then(|time| warnings.check(location, time))
                     .inspect(|warning| note(warning));
                 send(record).await?;
                 count += 1;
@@ -90,6 +90,5 @@ pub(super) async fn send_all(
             Item::Warning(text) => say(&format!("warning: {text}")),
         }
     }
-    warnings.summary().iter().for_each(|warning| note(warning));
     Ok(count)
 }

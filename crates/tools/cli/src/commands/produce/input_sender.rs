@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use highwater_client::v1::TopicDescription;
 use highwater_client::{ClientError, Producer, ProducerRecord};
-use highwater_types::{Clock as _, SystemClock};
 use tokio::time::Instant;
 
 use super::acks::Acks;
@@ -94,12 +93,11 @@ impl InputSender {
     /// Returns an error if any record was not delivered, if reading the input failed, or if printing
     /// acknowledgements failed. The first of these takes precedence.
     pub(super) async fn finish(self, sent: Result<Option<InputLocation>, CliError>) -> Result<(), CliError> {
-        let Self { producer, acks, timestamp_warnings, failures, mut progress, quiet, began, .. } = self;
+        let Self { producer, acks, failures, mut progress, quiet, began, .. } = self;
         // The result is not needed, because `acks` and `failures` report the outcome of each record.
         let _ = progress.run(&producer, producer.flush()).await;
         let printed = progress.run(&producer, acks.finish()).await;
         progress.finish();
-        timestamp_warnings.summary().iter().for_each(|warning| progress.say(warning));
         let acked = producer.stats().records_acked;
         let undelivered = failures.error(acked, sent.as_ref().ok().copied().flatten());
         // If sending failed and no record was delivered, the error message is enough.
@@ -135,9 +133,7 @@ impl InputSender {
             progress.run(producer, rate_limit.wait()).await;
         }
         progress.count(&record);
-        let warning = record
-            .timestamp
-            .and_then(|timestamp| timestamp_warnings.check(location, timestamp, SystemClock.now()));
+        let warning = record.timestamp.and_then(|timestamp| timestamp_warnings.check(location, timestamp));
         warning.iter().for_each(|warning| progress.say(warning));
         let delivery = progress.run(producer, producer.send(topic, record)).await?;
         progress.run(producer, acks.push(location, delivery)).await;
