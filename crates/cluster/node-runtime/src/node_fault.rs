@@ -72,8 +72,8 @@ impl NodeFault {
             ClockReference::BeforeJump(left) => (
                 "its time before a jump".to_owned(),
                 format!(
-                    "data expires by the old time for another {}: correct the clock before that, or restart \
-                     the node if the new time is right",
+                    "data expires by the old time for another {}: correct the clock before that, or just wait \
+                     if the new time is right",
                     span(left)
                 ),
             ),

@@ -139,7 +139,9 @@ impl Backups {
         let archive = self.archive()?;
         let image = self.cluster.image();
         // The retention counts from the newest point, so that nothing expires while backups fail.
-        let since = newest.at.before(image.settings().duration_of_cluster(BACKUP_RETENTION));
+        // A point that a wrong clock has dated must not expire all earlier ones (R24).
+        let Some(now) = self.clock.trusted() else { return Ok(None) };
+        let since = newest.at.min(now).before(image.settings().duration_of_cluster(BACKUP_RETENTION));
         let is_kept = |point: &RestorePointId| {
             point.is_restorable
                 && point.at >= since

@@ -9,11 +9,16 @@
 //! | no majority, but this node or a peer has had one | continues from that time by the monotonic clock |
 //! | no majority since they started | the earliest clock that is not before the last agreed time. It is not trusted |
 //! | a single node | its machine's clock, but a jump counts only after [`DISTRUST`] |
+//!
+//! A start cannot tell a long stop from a clock that is ahead. For [`DISTRUST`], records therefore expire as if the node
+//! had never stopped, unless a peer that has kept running knows the time. A stop of more than [`PLAUSIBLE_STOP_MS`]
+//! counts as a jump altogether.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_storage::directory::last_time::LastTime;
 use highwater_types::limits::CLOCK_TOLERANCE_MS;
 use highwater_types::{Clock, NodeId, TimestampMs};
 use parking_lot::RwLock;
@@ -23,6 +28,10 @@ use crate::Vitals;
 
 /// Time for which a single node ignores a jump. An operator needs that long to act on an alert.
 const DISTRUST: Duration = Duration::from_secs(3600);
+/// Longer than a restart, and shorter than the hour by which a wrong time zone puts a clock ahead.
+const BRIEF_STOP_MS: i64 = 10 * 60_000;
+/// A jump also delays messages, and raises an alert. A node that was off for a holiday needs neither.
+const PLAUSIBLE_STOP_MS: i64 = 30 * 86_400_000;
 /// A silent node's clock may have been corrected since.
 const READING_LASTS: Duration = Duration::from_secs(2);
 
@@ -59,6 +68,8 @@ struct State {
     latest: i64,
     /// The last agreed time before this process started, if it is known. A clock with a lower distance is wrong.
     floor: Option<i64>,
+    /// The distance of the time at which the previous process stopped, while [`Clock::trusted`] continues from there.
+    stopped: Option<i64>,
     /// Whether `now` goes back to a majority of several nodes.
     is_agreed: bool,
     /// The other nodes of the cluster, dead or alive. `None` until they are known.
@@ -81,18 +92,34 @@ fn agree(one: i64, other: i64) -> bool {
     one.abs_diff(other) <= CLOCK_TOLERANCE_MS
 }
 
+/// Returns when the previous process stopped. Its machine's time counts once the clock has stayed ahead of it for
+/// [`DISTRUST`]. A laptop whose node never runs for an hour would otherwise fall further behind each day.
+fn stop_time(last: LastTime, now: TimestampMs) -> TimestampMs {
+    if last.machine <= now.before(DISTRUST) { last.machine.max(last.trusted) } else { last.trusted }
+}
+
 impl ClusterClock {
-    pub(crate) fn new(machine: Arc<dyn Clock>, last_agreed: Option<TimestampMs>) -> Self {
+    pub(crate) fn new(machine: Arc<dyn Clock>, last: Option<LastTime>) -> Self {
         let suspended_ms = machine.suspended().as_millis().try_into().unwrap_or(u64::MAX);
-        let now = machine.now().0.saturating_sub_unsigned(suspended_ms);
+        let latest = machine.now().0.saturating_sub_unsigned(suspended_ms);
+        let stopped = last.map(|last| stop_time(last, machine.now()).0.saturating_sub_unsigned(suspended_ms));
+        let stopped_for_over = |limit_ms| stopped.filter(|stopped| latest.saturating_sub(*stopped) > limit_ms);
+        if let Some(stopped) = stopped_for_over(BRIEF_STOP_MS) {
+            tracing::info!(
+                last_run = %TimestampMs(stopped).date(),
+                clock = %TimestampMs(latest).date(),
+                "retention leaves the time since the last run out for up to an hour; if the clock is wrong, correct it now"
+            );
+        }
         Self {
             machine,
             origin: Instant::now(),
             state: RwLock::new(State {
-                now,
-                latest: now,
-                floor: last_agreed
-                    .map(|time| time.0.saturating_sub_unsigned(CLOCK_TOLERANCE_MS + suspended_ms)),
+                now: stopped_for_over(PLAUSIBLE_STOP_MS).unwrap_or(latest),
+                latest,
+                stopped: stopped_for_over(BRIEF_STOP_MS),
+                floor: last
+                    .map(|last| last.trusted.0.saturating_sub_unsigned(CLOCK_TOLERANCE_MS + suspended_ms)),
                 ..State::default()
             }),
         }
@@ -108,6 +135,9 @@ impl ClusterClock {
         });
         let mut state = self.state.write();
         state.readings.insert(node, reading);
+        if reading.is_some_and(|reading| reading.agreed.is_some()) {
+            state.stopped = None;
+        }
         state.decide(self.distance(self.machine.now()));
     }
 
@@ -115,6 +145,9 @@ impl ClusterClock {
     pub(crate) fn compare(&self, peers: &BTreeSet<NodeId>) {
         let mut state = self.state.write();
         state.peers = Some(peers.clone());
+        if self.origin.elapsed() >= DISTRUST {
+            state.stopped = None;
+        }
         state.decide(self.distance(self.machine.now()));
     }
 
@@ -124,7 +157,13 @@ impl ClusterClock {
 
     /// Returns the time if a majority stands behind it.
     pub(crate) fn agreed(&self) -> Option<TimestampMs> {
-        self.trusted().filter(|_| self.state.read().is_agreed)
+        let state = self.state.read();
+        (state.is_agreed && state.stopped.is_none()).then(|| self.time_at(state.now))
+    }
+
+    /// Returns what the next process should know, once the node trusts a time.
+    pub(crate) fn last_time(&self) -> Option<LastTime> {
+        Some(LastTime { trusted: self.trusted()?, machine: self.machine_time() })
     }
 
     pub(crate) fn fault(&self) -> Option<ClockFault> {
@@ -216,7 +255,8 @@ impl Clock for ClusterClock {
 
     fn trusted(&self) -> Option<TimestampMs> {
         let state = self.state.read();
-        (state.is_agreed || state.is_alone).then(|| self.time_at(state.now))
+        let distance = state.stopped.map_or(state.now, |stopped| stopped.min(state.now));
+        (state.is_agreed || state.is_alone).then(|| self.time_at(distance))
     }
 }
 
@@ -230,6 +270,7 @@ mod tests {
 
     const YEAR: i64 = 365 * 86_400_000;
     const RIGHT: i64 = 50 * YEAR;
+    const LAST_RUN: i64 = RIGHT - 60_000;
 
     struct Machine(AtomicI64);
 
@@ -241,7 +282,8 @@ mod tests {
 
     fn started_at(time: i64) -> (Arc<Machine>, ClusterClock) {
         let machine = Arc::new(Machine(time.into()));
-        (machine.clone(), ClusterClock::new(machine, Some(TimestampMs(RIGHT - 60_000))))
+        let last = LastTime { trusted: TimestampMs(LAST_RUN), machine: TimestampMs(LAST_RUN) };
+        (machine.clone(), ClusterClock::new(machine, Some(last)))
     }
 
     fn hear(clock: &ClusterClock, node: u64, machine: i64, agreed: Option<i64>) {
@@ -274,7 +316,7 @@ mod tests {
         let (_, clock) = started_at(RIGHT + YEAR);
         assert_eq!(clock.trusted(), None);
         hear(&clock, 2, RIGHT, None);
-        assert_eq!((clock.trusted(), clock.now().0, clock.latest().0), (None, RIGHT, RIGHT + YEAR));
+        assert_eq!((clock.trusted(), clock.now().0, clock.latest().0), (None, LAST_RUN, RIGHT + YEAR));
         assert_eq!(clock.fault().unwrap().reference, ClockReference::Node(NodeId(2)));
         hear(&clock, 2, RIGHT, Some(RIGHT));
         assert_eq!(clock.trusted(), Some(TimestampMs(RIGHT)));
@@ -287,6 +329,42 @@ mod tests {
             hear(&clock, 2, other, None);
             assert_eq!((clock.trusted(), clock.now().0), (None, RIGHT));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_start_with_a_clock_that_is_ahead_expires_nothing_for_an_hour() {
+        for (ahead, is_jump) in [(YEAR, true), (YEAR / 52, false)] {
+            let (machine, clock) = started_at(RIGHT + ahead);
+            clock.compare(&BTreeSet::new());
+            assert_eq!((clock.trusted(), clock.latest().0), (Some(TimestampMs(LAST_RUN)), RIGHT + ahead));
+            assert_eq!((clock.now().0 == LAST_RUN, clock.fault().is_some()), (is_jump, is_jump));
+            advance(DISTRUST).await;
+            machine.0.fetch_add(3_600_000, Ordering::Relaxed);
+            clock.compare(&BTreeSet::new());
+            assert_eq!((clock.trusted(), clock.fault()), (Some(TimestampMs(RIGHT + ahead + 3_600_000)), None));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn short_runs_believe_a_later_time_once_it_has_lasted_for_an_hour() {
+        let (machine, mut clock) = started_at(RIGHT + YEAR);
+        for (passed_ms, trusted) in [(60_000, LAST_RUN), (3_600_000, RIGHT + YEAR + 60_000)] {
+            clock.compare(&BTreeSet::new());
+            let last = clock.last_time();
+            machine.0.fetch_add(passed_ms, Ordering::Relaxed);
+            clock = ClusterClock::new(machine.clone(), last);
+            clock.compare(&BTreeSet::new());
+            assert_eq!(clock.trusted(), Some(TimestampMs(trusted)));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_majority_that_starts_with_a_later_time_waits_too_unless_a_peer_has_kept_running() {
+        let (_, clock) = started_at(RIGHT + YEAR);
+        hear(&clock, 2, RIGHT + YEAR, None);
+        assert_eq!((clock.trusted(), clock.agreed()), (Some(TimestampMs(LAST_RUN)), None));
+        hear(&clock, 3, RIGHT + YEAR, Some(RIGHT + YEAR));
+        assert_eq!(clock.trusted(), Some(TimestampMs(RIGHT + YEAR)));
     }
 
     #[tokio::test(start_paused = true)]

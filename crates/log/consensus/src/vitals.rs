@@ -86,9 +86,9 @@ impl RaftHost {
         self.liveness().judge.write().leaves_until = Some(until);
     }
 
-    /// Returns the time, if a majority of several nodes stands behind it.
-    pub fn agreed_time(&self) -> Option<TimestampMs> {
-        self.clock.agreed()
+    /// Returns the clocks that the node's next process should know, once the node trusts a time.
+    pub fn last_time(&self) -> Option<highwater_storage::directory::last_time::LastTime> {
+        self.clock.last_time()
     }
 
     /// Returns whether a node should lead, as far as this one can tell.

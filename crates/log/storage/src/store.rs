@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use highwater_types::{Histogram, RaftGroupId, TimestampMs};
+use highwater_types::{Histogram, RaftGroupId};
 use parking_lot::{Mutex, RwLock};
 
 pub use error::{OpenError, StoreError};
@@ -24,6 +24,7 @@ pub use metrics::StoreMetrics;
 pub use open::StoreOptions;
 
 use self::take_checkpoint::Checkpoints;
+use crate::directory::last_time::LastTime;
 use crate::directory::old_copy::PeerJournals;
 use crate::disk::Disk;
 use crate::journal::{DiskDelay, Journal, JournalError, JournalOptions};
@@ -39,7 +40,7 @@ pub struct Store {
     journal_id: u64,
     recovered_lsn: Option<u64>,
     peer_journals: PeerJournals,
-    last_time: Option<TimestampMs>,
+    last_time: Option<LastTime>,
     quarantine: Option<String>,
     maps: Arc<MapBudget>,
     groups: RwLock<BTreeMap<RaftGroupId, Arc<RaftLog>>>,
@@ -91,7 +92,7 @@ impl Store {
     }
 
     /// Returns the time that an earlier process has [saved](crate::directory::last_time).
-    pub fn last_time(&self) -> Option<TimestampMs> {
+    pub fn last_time(&self) -> Option<LastTime> {
         self.last_time
     }
 

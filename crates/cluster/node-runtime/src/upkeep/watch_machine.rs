@@ -51,7 +51,7 @@ async fn save_what_peers_said(replicas: &LocalReplicas, stopping: &CancellationT
     let (store, mut time_due) = (replicas.host().store(), Instant::now());
     while !stopping.is_cancelled() {
         stopping.run_until_cancelled(sleep(SAVE_INTERVAL)).await;
-        let time = replicas.host().agreed_time().filter(|_| Instant::now() >= time_due);
+        let time = replicas.host().last_time().filter(|_| Instant::now() >= time_due);
         if time.is_some() {
             time_due = Instant::now() + TIME_SAVE_INTERVAL;
         } else if !store.peer_journals().is_changed() {

@@ -8,8 +8,8 @@ use std::path::Path;
 
 use super::error::DirectoryError;
 use super::layout::{
-    ADMIN_SOCKET, BIRTH, BOOT, EXTRA_RESERVE, IDENTITY, LOCK, LOST_AND_FOUND, RESERVE, SUBDIRECTORIES,
-    TEMPORARY_SUFFIX,
+    ADMIN_SOCKET, BIRTH, BOOT, EXTRA_RESERVE, IDENTITY, LOCK, LOST_AND_FOUND, PEERS, RESERVE, SUBDIRECTORIES,
+    TEMPORARY_SUFFIX, TIME,
 };
 use crate::disk::Disk;
 
@@ -57,7 +57,7 @@ pub(super) fn classify(disk: &dyn Disk, root: &Path) -> Result<DirectoryState, D
 /// Returns whether this name is allowed in the root of a data directory.
 fn is_known(name: &str) -> bool {
     let final_name = name.strip_suffix(TEMPORARY_SUFFIX).unwrap_or(name);
-    [IDENTITY, BIRTH, BOOT].contains(&final_name)
+    [IDENTITY, BIRTH, BOOT, PEERS, TIME].contains(&final_name)
         || [LOCK, LOST_AND_FOUND, ADMIN_SOCKET, RESERVE, EXTRA_RESERVE].contains(&name)
         || SUBDIRECTORIES.contains(&name)
 }
