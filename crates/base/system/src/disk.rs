@@ -122,9 +122,11 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Writes `parts` back to back, starting at `position`. On failure, any part of the data may have been
     /// written.
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], position: u64) -> io::Result<()>;
-    /// Allocates blocks up to `length` without changing the file's length. Fails with `StorageFull` if the
-    /// disk is full. Some file systems, and systems other than Linux, reserve nothing.
-    fn allocate(&self, length: u64) -> io::Result<()>;
+    /// Allocates the blocks of a range without changing the file's length. Fails with `StorageFull` if the disk is full.
+    /// Some file systems, and systems other than Linux, reserve nothing.
+    ///
+    /// Leave out what is allocated already: XFS needs free space for the whole range.
+    fn allocate(&self, range: Range<u64>) -> io::Result<()>;
     /// Truncates the file or extends it with zeros. Frees any blocks allocated beyond `length`. Must not be
     /// called while a reader holds a slice that extends beyond `length`.
     fn set_len(&self, length: u64) -> io::Result<()>;

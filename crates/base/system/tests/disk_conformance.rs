@@ -114,9 +114,9 @@ fn create_needs_a_new_name_and_open_an_existing_one(disk: &dyn Disk) {
 fn allocation_keeps_the_length(disk: &dyn Disk) {
     let file = disk.create(path("f")).unwrap();
     write(&file, b"abc", 0);
-    file.allocate(0).unwrap();
-    file.allocate(1 << 20).unwrap();
-    file.allocate(1 << 16).unwrap();
+    file.allocate(0..0).unwrap();
+    file.allocate(0..1 << 20).unwrap();
+    file.allocate(0..1 << 16).unwrap();
     assert_eq!(file.len().unwrap(), 3);
     assert_eq!(read(&file, 0, 3), b"abc");
 }
@@ -195,7 +195,7 @@ fn a_mapping_reaches_beyond_the_end_and_sees_later_writes(disk: &dyn Disk) {
     let mapping = file.map(1 << 20).unwrap();
     assert_eq!(mapping.len(), 1 << 20);
     assert!(mapping.clone().slice(5..5).is_empty());
-    file.allocate(1 << 20).unwrap();
+    file.allocate(0..1 << 20).unwrap();
     write(&file, &[1; 5000], 0);
     assert_eq!(&mapping.clone().slice(4000..5000)[..], &[1; 1000]);
     write(&file, &[2; 5000], 5000);

@@ -37,7 +37,7 @@ macro_rules! conformance {
             #[test]
             fn allocation_and_early_writeback_leave_a_file_as_it_is() {
                 let file = file_with(&[7; 8192]);
-                os::allocate(&file, 1 << 20).unwrap();
+                os::allocate(&file, &(0..1 << 20)).unwrap();
                 os::start_writeback(&file, &(0..8192)).unwrap();
                 os::start_writeback(&file, &(0..0)).unwrap();
                 file.sync_data().unwrap();
@@ -154,6 +154,7 @@ fn linux_reports_a_writeback_that_the_kernel_rejects() {
 
 #[test]
 fn the_twin_refuses_to_allocate_more_than_is_free() {
-    let error = highwater_system::os::portable::allocate(&tempfile::tempfile().unwrap(), u64::MAX).unwrap_err();
+    let error =
+        highwater_system::os::portable::allocate(&tempfile::tempfile().unwrap(), &(0..u64::MAX)).unwrap_err();
     assert!(highwater_system::disk::is_no_space(&error), "{error}");
 }

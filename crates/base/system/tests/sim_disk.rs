@@ -335,7 +335,7 @@ fn setting_the_same_length_frees_the_space_allocated_beyond_it() {
     let disk = SimDisk::new(1);
     disk.set_capacity(Some(10 * PAGE as u64));
     let file = disk.create(path("f")).unwrap();
-    file.allocate(6 * PAGE as u64).unwrap();
+    file.allocate(0..6 * PAGE as u64).unwrap();
     write(&file, &[1; 2 * PAGE], 0);
     file.set_len(2 * PAGE as u64).unwrap();
     assert_eq!(disk.free_bytes().unwrap(), 8 * PAGE as u64);
@@ -346,10 +346,10 @@ fn a_full_disk_accepts_writes_only_to_allocated_space() {
     let disk = SimDisk::new(1);
     disk.set_capacity(Some(10 * PAGE as u64));
     let file = disk.create(path("f")).unwrap();
-    file.allocate(6 * PAGE as u64).unwrap();
+    file.allocate(0..6 * PAGE as u64).unwrap();
     let other = disk.create(path("g")).unwrap();
     assert_eq!(disk.free_bytes().unwrap(), 4 * PAGE as u64);
-    assert!(is_no_space(&other.allocate(5 * PAGE as u64).unwrap_err()));
+    assert!(is_no_space(&other.allocate(0..5 * PAGE as u64).unwrap_err()));
     write(&other, &[1; 4 * PAGE], 0);
     let error = other.write_all_at(&mut [IoSlice::new(&[2; 100])], 4 * PAGE as u64 - 50).unwrap_err();
     assert!(is_no_space(&error), "{error}");

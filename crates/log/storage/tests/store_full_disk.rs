@@ -27,7 +27,7 @@ async fn a_checkpoint_on_a_full_disk_fails_and_succeeds_once_there_is_space() {
     apply_to(&log, 19).unwrap();
 
     let hog = disk.create("hog".as_ref()).unwrap();
-    hog.allocate(disk.free_bytes().unwrap()).unwrap();
+    hog.allocate(0..disk.free_bytes().unwrap()).unwrap();
     for _ in 0..2 {
         let error = store.checkpoint().await.unwrap_err();
         assert!(error.is_no_space(), "{error}");

@@ -36,7 +36,7 @@ async fn an_append_larger_than_a_file_fits_its_reservation_on_a_full_disk() {
         });
     }
     let hog = disk.create("hog".as_ref()).unwrap();
-    hog.allocate(disk.free_bytes().unwrap()).unwrap();
+    hog.allocate(0..disk.free_bytes().unwrap()).unwrap();
     let entries =
         (0..).zip(batches).map(|(index, batch)| new_entry(1, index, NewPayload::Proposed(batch))).collect();
     append(&log, entries).await.unwrap();

@@ -188,9 +188,9 @@ impl DiskFile for GatedFile {
         self.writes.pass();
         self.file.write_all_at(parts, position)
     }
-    fn allocate(&self, length: u64) -> io::Result<()> {
+    fn allocate(&self, range: std::ops::Range<u64>) -> io::Result<()> {
         self.writes.pass();
-        self.file.allocate(length)
+        self.file.allocate(range)
     }
     fn set_len(&self, length: u64) -> io::Result<()> {
         self.file.set_len(length)

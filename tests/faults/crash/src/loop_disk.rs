@@ -26,6 +26,15 @@ pub struct LoopDisk {
     is_mounted: AtomicBool,
 }
 
+/// The file systems that Highwater supports.
+#[derive(Debug, Clone, Copy)]
+pub enum FileSystem {
+    /// ext4.
+    Ext4,
+    /// XFS.
+    Xfs,
+}
+
 impl LoopDisk {
     /// Creates and mounts a file system below `directory`, large enough for `cuts` power cuts under load.
     ///
@@ -41,13 +50,24 @@ impl LoopDisk {
     /// # Errors
     /// Returns an error under the same conditions as [`LoopDisk::create`].
     pub fn with_size(directory: &Path, mib: u64) -> Result<Self, TestError> {
+        Self::formatted_as(FileSystem::Ext4, directory, mib)
+    }
+
+    /// Like [`LoopDisk::with_size`], with another file system.
+    ///
+    /// # Errors
+    /// Also returns an error if the machine lacks its `mkfs`, or cannot mount it.
+    pub fn formatted_as(file_system: FileSystem, directory: &Path, mib: u64) -> Result<Self, TestError> {
         run(Command::new("python3").arg("--version"))?;
         let image = directory.join("disk.img");
         let mount = directory.join("mount");
         std::fs::create_dir_all(&mount).map_err(TestError::io("creating the mount point"))?;
         let file = std::fs::File::create(&image).map_err(TestError::io("creating the disk image"))?;
         file.set_len(mib << 20).map_err(TestError::io("sizing the disk image"))?;
-        run(Command::new("mkfs.ext4").args(["-q", "-F"]).arg(&image))?;
+        match file_system {
+            FileSystem::Ext4 => run(Command::new("mkfs.ext4").args(["-q", "-F"]).arg(&image))?,
+            FileSystem::Xfs => run(Command::new("mkfs.xfs").arg("-q").arg(&image))?,
+        };
         let disk = Self { image, mount, is_mounted: AtomicBool::new(false) };
         disk.power_on()?;
         Ok(disk)

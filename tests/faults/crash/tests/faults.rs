@@ -32,6 +32,23 @@ async fn kills_on_a_disk_full_to_the_last_block_lose_no_acked_record() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_full_xfs_refuses_producing_by_name_and_resumes_by_itself() {
+    let directory = Folder::new();
+    let disk = require!(requirements::xfs_disk(directory.path(), full_disk::DISK_MIB));
+    promise_kept(full_disk::full_and_freed(&disk, &directory.path().join("node.log"), seed()).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn kills_on_an_xfs_full_to_the_last_block_lose_no_acked_record() {
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
+    let directory = Folder::new();
+    let disk = require!(requirements::xfs_disk(directory.path(), full_disk::DISK_MIB));
+    promise_kept(full_disk::killed_on_a_full_disk(&disk, &directory.path().join("node.log"), 3, seed()).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_failed_sync_ends_the_node_by_name_and_nothing_is_acked_after_it() {
     let directory = Folder::new();
     require!(requirements::strace());

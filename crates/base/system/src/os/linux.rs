@@ -39,9 +39,12 @@ pub fn boot_id() -> io::Result<String> {
     Ok(id.trim().to_owned())
 }
 
-/// Allocates blocks up to `length`, which must be above 0, without changing the file's length.
-pub fn allocate(file: &File, length: u64) -> io::Result<()> {
-    match rustix::io::retry_on_intr(|| rustix::fs::fallocate(file, FallocateFlags::KEEP_SIZE, 0, length)) {
+/// Allocates the blocks of a range, which must not be empty, without changing the file's length.
+pub fn allocate(file: &File, range: &Range<u64>) -> io::Result<()> {
+    let length = range.end - range.start;
+    match rustix::io::retry_on_intr(|| {
+        rustix::fs::fallocate(file, FallocateFlags::KEEP_SIZE, range.start, length)
+    }) {
         // Some file systems do not support `fallocate`. There, a full disk is detected only when a write fails.
         Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
         Err(error) => Err(error.into()),

@@ -46,8 +46,8 @@ pub fn mount_id(_root: &Path) -> io::Result<Option<String>> {
 }
 
 /// Fails if the blocks are not free at this moment, but does not reserve them. A later write may find the disk full.
-pub fn allocate(file: &File, length: u64) -> io::Result<()> {
-    let missing = length.saturating_sub(file.metadata()?.blocks().saturating_mul(BLOCK_BYTES));
+pub fn allocate(file: &File, range: &Range<u64>) -> io::Result<()> {
+    let missing = range.end.saturating_sub(file.metadata()?.blocks().saturating_mul(BLOCK_BYTES));
     let disk = rustix::fs::fstatvfs(file)?;
     if missing > disk.f_bavail.saturating_mul(disk.f_frsize) {
         return Err(Errno::NOSPC.into());

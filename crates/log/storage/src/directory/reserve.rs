@@ -92,7 +92,7 @@ pub(crate) fn release_extra(disk: &dyn Disk) -> io::Result<()> {
 fn allocate(disk: &dyn Disk, name: &str, bytes: u64) -> io::Result<()> {
     let path = Path::new(name);
     let file = if disk.exists(path)? { disk.open(path)? } else { disk.create(path)? };
-    file.allocate(bytes)
+    file.allocate(0..bytes)
 }
 
 fn release(disk: &dyn Disk, name: &str) -> io::Result<bool> {

@@ -239,7 +239,7 @@ pub(super) fn prepare_spare(
 
 fn fill_with_zeros(disk: &dyn Disk, path: &Path, capacity: u64, pace: Pace) -> io::Result<()> {
     let file: Arc<dyn DiskFile> = disk.create(path)?;
-    file.allocate(capacity)?;
+    file.allocate(0..capacity)?;
     let zeros = vec![0; ZEROS_LEN];
     let mut bytes_per_sync = match pace {
         Pace::Fast => 2 << 20,

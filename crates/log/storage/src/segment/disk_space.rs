@@ -153,7 +153,7 @@ impl SegmentedLog {
                 }
                 result => result?,
             }
-            match file.allocate(length) {
+            match file.allocate(allocated..length) {
                 Ok(()) => return Ok(length),
                 Err(error) if is_no_space(&error) => refusal = Some(no_space(&*self.disk, more, usable)),
                 Err(source) => {

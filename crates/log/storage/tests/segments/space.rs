@@ -21,7 +21,7 @@ fn reserved_bytes_are_appended_on_a_full_disk_across_segments() {
     // Another file uses up the rest of the disk, including the reserve.
     let rest = bed.disk.free_bytes().expect("a size");
     let hog = bed.disk.create("hog".as_ref()).expect("a file");
-    hog.allocate(rest).expect("the rest");
+    hog.allocate(0..rest).expect("the rest");
     assert_eq!(bed.disk.free_bytes().expect("a size"), 0);
     for made in &made {
         append(&log, made).expect("what was reserved");
@@ -39,6 +39,17 @@ fn reserved_bytes_are_appended_on_a_full_disk_across_segments() {
     assert_same(&log, &model);
     let manifest = checkpoint(&log);
     assert_eq!(verify_partition(&bed.disk, DIR.as_ref(), Some(&manifest)), []);
+}
+
+#[test]
+fn a_segment_grows_although_less_is_free_than_it_has_already() {
+    const MIB: u64 = 1 << 20;
+    let mut bed = Bed::sim(1);
+    bed.options.segment_bytes = 1024 * MIB;
+    let log = bed.create(Offset(0));
+    log.reserve(512 * MIB).expect("an unlimited disk");
+    bed.sim.clone().expect("a simulated disk").set_capacity(Some(512 * MIB + DISK_RESERVE_BYTES + 10 * MIB));
+    log.reserve(MIB).expect("room above the reserve");
 }
 
 #[test]

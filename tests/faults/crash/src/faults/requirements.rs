@@ -7,7 +7,7 @@ use std::process::Command;
 
 use crate::TestError;
 use crate::command::run;
-use crate::loop_disk::LoopDisk;
+use crate::loop_disk::{FileSystem, LoopDisk};
 
 /// Creates a separate file system for a node.
 pub fn loop_disk(directory: &Path, mib: u64) -> Result<LoopDisk, String> {
@@ -17,6 +17,15 @@ pub fn loop_disk(directory: &Path, mib: u64) -> Result<LoopDisk, String> {
 /// Creates a file system for a node that has room for the load of this many power cuts.
 pub fn loop_disk_for_cuts(directory: &Path, cuts: u32) -> Result<LoopDisk, String> {
     LoopDisk::create(directory, cuts).map_err(|error| no_loop_disk(&error))
+}
+
+/// Like [`loop_disk`], with XFS.
+///
+/// # Errors
+/// Returns the reason to skip the test.
+pub fn xfs_disk(directory: &Path, mib: u64) -> Result<LoopDisk, String> {
+    LoopDisk::formatted_as(FileSystem::Xfs, directory, mib)
+        .map_err(|error| format!("an XFS disk needs root, loop devices and mkfs.xfs: {error}"))
 }
 
 fn no_loop_disk(error: &TestError) -> String {

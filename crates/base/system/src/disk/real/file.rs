@@ -75,12 +75,12 @@ impl DiskFile for RealFile {
         Ok(())
     }
 
-    fn allocate(&self, length: u64) -> io::Result<()> {
+    fn allocate(&self, range: Range<u64>) -> io::Result<()> {
         assert_may_block("allocate");
-        if length == 0 {
+        if range.is_empty() {
             return Ok(());
         }
-        os::allocate(&self.open.file, length).map_err(|error| self.failed("allocate space for", error))
+        os::allocate(&self.open.file, &range).map_err(|error| self.failed("allocate space for", error))
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {

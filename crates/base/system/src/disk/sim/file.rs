@@ -110,11 +110,11 @@ impl DiskFile for SimFile {
         }
     }
 
-    fn allocate(&self, length: u64) -> io::Result<()> {
+    fn allocate(&self, range: std::ops::Range<u64>) -> io::Result<()> {
         let operation = "allocate space for";
         let mut state = self.0.change(operation)?;
         state.faults.check_write(&self.0.path).map_err(|error| self.0.failed(operation, error))?;
-        state.allocate(self.0.inode, length).map_err(|error| self.0.failed(operation, error))
+        state.allocate(self.0.inode, range).map_err(|error| self.0.failed(operation, error))
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {

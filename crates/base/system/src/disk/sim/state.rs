@@ -194,13 +194,15 @@ impl State {
     }
 
     /// Allocates disk blocks for the first `length` bytes of the file.
-    pub(super) fn allocate(&mut self, inode: Inode, length: u64) -> io::Result<()> {
+    /// Like XFS, this needs free space also for the pages of the range that the file has already.
+    pub(super) fn allocate(&mut self, inode: Inode, range: std::ops::Range<u64>) -> io::Result<()> {
         let content = &self.node(inode).content;
-        let needed = content.owned_after(length) - content.owned_bytes();
+        let needed =
+            (content.owned_after(range.end) - content.owned_bytes()).max(range.end.saturating_sub(range.start));
         if needed > self.free_bytes() {
             return Err(Errno::NOSPC.into());
         }
-        self.node(inode).content.allocate(length);
+        self.node(inode).content.allocate(range.end);
         Ok(())
     }
 
