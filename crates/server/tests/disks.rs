@@ -8,5 +8,6 @@ mod healing;
 pub(crate) mod quarantine;
 pub(crate) mod replaced_disks;
 mod simulated_node;
+mod small_disk;
 mod stalled_disk;
 mod survivors;

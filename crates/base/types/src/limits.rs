@@ -66,6 +66,8 @@ pub const TRANSACTION_NOTICE_MS: u64 = 30_000;
 
 /// Size of a journal file.
 pub const JOURNAL_FILE_BYTES: u64 = 64 << 20;
+/// Smallest size of a journal file. A batch of the maximum size must fit into three quarters of it.
+pub const JOURNAL_FILE_BYTES_MIN: u64 = 32 << 20;
 /// Minimum size of the journal file that a node creates on each start. Kept small so that the node starts
 /// quickly.
 pub const JOURNAL_FIRST_FILE_BYTES: u64 = 4 << 20;

@@ -538,13 +538,12 @@ pub(crate) const SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "journal.file_bytes",
-        // A batch of the maximum size must fit into three quarters of a file. The default is also the maximum,
-        // because the size of the disk reserve is calculated from it.
-        kind: Kind::Bytes { min: 32 * MIB, max: limits::JOURNAL_FILE_BYTES },
+        // The default is also the maximum, because the size of the disk reserve is calculated from it.
+        kind: Kind::Bytes { min: limits::JOURNAL_FILE_BYTES_MIN, max: limits::JOURNAL_FILE_BYTES },
         default: Is("64MiB"),
         example: "32MiB",
         documentation: "Size of a journal file. Files are filled with zeros before their first use, and \
-                        reused.",
+                        reused. A disk below 1 GiB gets the smallest files and checkpoints.",
         store: |config, value| config.node.journal.file_bytes = value.number(),
     },
     Setting {

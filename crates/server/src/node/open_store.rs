@@ -166,6 +166,9 @@ impl Recovery {
         self.store_options.unreadable =
             directory.unreadable_files().map_err(disk_failed("reading the quarantine markers"))?;
         self.store_options.power_lost = directory.shutdown() == Shutdown::PowerLost;
+        let journal_disk = directory.disk().journal_disk().unwrap_or(directory.disk());
+        let total_bytes = journal_disk.total_bytes().map_err(disk_failed("measuring the disk"))?;
+        self.store_options.journal = self.store_options.journal.fitted_to(total_bytes);
         Store::open(Arc::clone(directory.disk()), &self.store_options, &*self.random)
     }
 

@@ -31,7 +31,22 @@ impl Default for JournalOptions {
     }
 }
 
+/// Below this size, two journal files of the default size and the disk's reserves would leave no room for records.
+const SMALL_DISK_BYTES: u64 = 1 << 30;
+
 impl JournalOptions {
+    /// Lowers the sizes for a disk of `total_bytes`, so that the journal keeps one small file and one spare.
+    #[must_use]
+    pub fn fitted_to(self, total_bytes: u64) -> Self {
+        if total_bytes >= SMALL_DISK_BYTES {
+            return self;
+        }
+        Self {
+            file_bytes: self.file_bytes.min(limits::JOURNAL_FILE_BYTES_MIN),
+            checkpoint_bytes: self.checkpoint_bytes.min(limits::JOURNAL_FILE_BYTES_MIN / 2),
+            ..self
+        }
+    }
     /// Returns the maximum size of a commit batch, in bytes. A larger submission gets a commit batch of its
     /// own.
     pub(crate) fn commit_batch_bytes_max(&self) -> u64 {
