@@ -211,6 +211,17 @@ pub enum PartitionError {
          try again, another node may lead it soon"
     )]
     CutOff,
+    /// The partition has lost so many voters that a majority of the rest would not meet `min.insync.replicas`.
+    #[error(
+        "only {majority} of the partition's replicas would store the records, but min.insync.replicas is {required}; \
+         nothing was written: wait until a new replica has caught up, or lower that setting"
+    )]
+    TooFewReplicas {
+        /// The number of replicas that a write would wait for.
+        majority: usize,
+        /// The topic's `min.insync.replicas`.
+        required: usize,
+    },
     /// This leader may still have values whose tombstones other replicas have dropped (C5).
     #[error(
         "the leader has been away, and must compact the records below offset {mark} before it serves them; try again"
@@ -346,7 +357,7 @@ impl PartitionError {
             }
             Self::Archive(error) => error.code(),
             Self::NoSpace { .. } | Self::FollowersFull { .. } => ErrorCode::NoSpace,
-            Self::Busy { .. } | Self::NoRoomToGrow { .. } => ErrorCode::Throttled,
+            Self::Busy { .. } | Self::NoRoomToGrow { .. } | Self::TooFewReplicas { .. } => ErrorCode::Throttled,
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
             Self::NotLeader { leader: None } | Self::CutOff => ErrorCode::LeaderNotAvailable,
             Self::NotCompacted | Self::NotKeyed | Self::ConditionWithoutKey => ErrorCode::InvalidRequest,

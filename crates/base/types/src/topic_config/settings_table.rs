@@ -221,8 +221,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: SettingType::Number { min: 1, max: i32::MAX as i64 },
         default: "1",
         documentation: "Replicas that must have a batch before it is acknowledged. Every write waits \
-                        for a majority of the replicas anyway, so a value up to that majority changes \
-                        nothing, and a larger one is refused.",
+                        for a majority of the replicas anyway, so a larger value is refused. A value up to that \
+                        majority stops writes while the majority is smaller, until a replaced disk has caught up.",
         store: |config, value| {
             config.min_insync_replicas =
                 u32::try_from(value.number()).expect("the setting's largest value fits 31 bits");

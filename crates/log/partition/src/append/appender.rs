@@ -263,10 +263,16 @@ impl<R: Replica> Appender<R> {
         self.refuse_waiting(error);
     }
 
-    /// Checks that this node is a serving leader. If a new term has begun, clears the in-flight batches from
-    /// the previous term.
+    /// Checks that this node is a serving leader, whose majority is large enough for `min.insync.replicas`. If a new term
+    /// has begun, clears the in-flight batches from the previous term.
     fn enter_term(&mut self) -> Result<(), PartitionError> {
         let status = self.partition.serving_status()?;
+        // A replica on a new disk does not vote until it has caught up, so the majority can be smaller than usual.
+        let majority = status.voters.iter().map(|voters| voters.len() / 2 + 1).max().unwrap_or(1);
+        let required = self.partition.config().min_insync_replicas as usize;
+        if majority < required {
+            return Err(PartitionError::TooFewReplicas { majority, required });
+        }
         if status.term != self.in_flight_term {
             self.in_flight.clear();
             self.in_flight_term = status.term;

@@ -478,3 +478,17 @@ async fn held_batches_wait_until_one_is_released_and_are_then_proposed_together(
     assert_eq!(scenario.append(batch_of(1)).await.unwrap().base_offset, Offset(3));
     assert_eq!(third.outcome().await.unwrap().base_offset, Offset(2));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_sole_voter_refuses_records_that_min_insync_replicas_wants_twice() {
+    let scenario = Scenario::new(&[("min.insync.replicas", "2")]);
+    let with_voters = |nodes: &[u64]| crate::replica::RaftGroupStatus {
+        voters: [nodes.iter().copied().map(highwater_types::NodeId).collect()].into(),
+        ..leader_of(Term(1))
+    };
+    scenario.replica.set_status(with_voters(&[1]));
+    let refused = scenario.append(batch_of(1)).await;
+    assert_eq!(refused, Err(PartitionError::TooFewReplicas { majority: 1, required: 2 }));
+    scenario.replica.set_status(with_voters(&[1, 2]));
+    assert_eq!(scenario.append(batch_of(1)).await.unwrap().base_offset, Offset(0));
+}
