@@ -3,12 +3,15 @@
 //! A replica that has only lost batches gets them from any other replica. If that fails, or the damage is of another kind,
 //! the replica is **rebuilt**: it deletes its data and joins its group as a new member. It does so only while a majority
 //! is in sync and intact without it, so the data holds nothing that is worth keeping.
+//!
+//! If a majority is damaged, no leader comes. A replica is then rebuilt as soon as an intact one has all its entries.
+//! It cannot vote after that, so an operator can continue from the intact one (R30).
 
 use std::time::Duration;
 
-use highwater_consensus::RaftGroup;
+use highwater_consensus::{RaftGroup, TailRepairError};
 use highwater_node_runtime::replicas::OldData;
-use highwater_types::{PartitionId, mutant};
+use highwater_types::{NodeId, PartitionId, mutant};
 use tokio::time::{Instant, sleep};
 
 use super::discard_damaged_data::why_needed;
@@ -47,17 +50,22 @@ impl Admin {
         if self.cluster.image().partition(id).is_some_and(|record| !record.is_replicated()) {
             return Err("there is no other replica: restore the topic from a backup, or delete it".to_owned());
         }
-        if self.leaders.leader(id).is_none() {
-            return Err(format!(
-                "{unrepaired}, and they have no leader: start their nodes; if all of them run and this stays, continue \
-                 from an intact one with `highwater partition recover`"
-            ));
-        }
         reports.take_if(|(_, collected_at)| collected_at.elapsed() > RETRY_AFTER);
         let (reports, _) = match reports {
             Some(reports) => reports,
             None => reports.insert((self.collect_reports().await, Instant::now())),
         };
+        if self.leaders.leader(id).is_none() {
+            if matches!(unrepaired, TailRepairError::NoSource(_))
+                && self.blocks_recovery(id, group, reports).await
+            {
+                return Ok(OldData::Discarded);
+            }
+            return Err(format!(
+                "{unrepaired}, and they have no leader: start their nodes; if all of them run and this stays, continue \
+                 from an intact one with `highwater partition recover`"
+            ));
+        }
         let damaged_too = || {
             let mut in_sync = reports.attention.get(&id)?.iter().filter(|state| state.is_in_sync);
             let other = in_sync.find(|state| !reports.is_sound(id, state.node))?;
@@ -67,6 +75,28 @@ impl Admin {
             Some(reason) => Err(format!("{unrepaired}, and {reason}")),
             None => Ok(OldData::Discarded),
         }
+    }
+
+    /// Returns whether a damaged majority cannot repair itself although all nodes run, and this replica has no entry that
+    /// an intact one lacks.
+    async fn blocks_recovery(&self, id: PartitionId, group: &RaftGroup, reports: &ClusterReports) -> bool {
+        let holders: Vec<_> =
+            reports.image.partition(id).into_iter().flat_map(|record| record.holders()).collect();
+        let (damaged, others): (Vec<NodeId>, Vec<NodeId>) =
+            holders.iter().partition(|node| reports.is_damaged(id, **node));
+        if !holders.iter().all(|node| reports.answers(*node)) || damaged.len() * 2 <= holders.len() {
+            return false;
+        }
+        // A node that has started since the last attempt may have the batch.
+        if !matches!(self.replicas.host().repair_tail(group).await, Err(TailRepairError::NoSource(_))) {
+            return false;
+        }
+        for node in others {
+            if self.replicas.host().is_superseded_by(group, node).await {
+                return true;
+            }
+        }
+        false
     }
 
     async fn restart(&self, id: PartitionId, data: OldData) {

@@ -124,7 +124,9 @@ impl RaftGroup {
             return Err(NoSurvivor::MajorityLeft);
         }
         let own = self.node();
-        if has_majority(members, |voter| voter != own.0 && !losses.is_retired(members, voter)) {
+        let discarded = self.discarded_voters(members, losses).await;
+        let may_vote = |voter| !losses.is_retired(members, voter) && !discarded.contains(&voter);
+        if has_majority(members, |voter| voter != own.0 && may_vote(voter)) {
             return Err(NoSurvivor::MayReturn);
         }
         let listed = |node: NodeId| members.get_node(&node.0).filter(|_| !losses.is_retired(members, node.0));
@@ -152,6 +154,20 @@ impl RaftGroup {
                 .iter()
                 .any(|set| is_majority(set, has_forgotten)),
         })
+    }
+
+    /// Returns the unusable voters that have discarded their data. They have a new incarnation, and never vote under the
+    /// listed one again (R16).
+    async fn discarded_voters(&self, members: &Members, losses: &Losses) -> BTreeSet<u64> {
+        let mut discarded = BTreeSet::new();
+        for node in &losses.unusable {
+            let Some(listed) = members.get_node(&node.0).map(MemberInfo::incarnation) else { continue };
+            let answer = self.query(Member { node: *node, incarnation: listed }, PeerRequest::Identify).await;
+            if matches!(answer, Ok(PeerReply::Identity(present)) if present.incarnation() != listed) {
+                discarded.insert(node.0);
+            }
+        }
+        discarded
     }
 
     /// `listed` is the incarnation under which the node's replica has acknowledged entries.

@@ -105,6 +105,18 @@ impl RaftHost {
         Ok(())
     }
 
+    /// Returns whether the replica on `node` runs, and has every committed entry of this quarantined one. Cancel-safe.
+    pub async fn is_superseded_by(&self, group: &RaftGroup, node: NodeId) -> bool {
+        let Ok(Some(others)) = self.other_voters(group.log()).await else { return false };
+        let Some(voter) = others.voters.into_iter().find(|voter| voter.node == node) else { return false };
+        // The end of a log with other damage than lost batches is not known.
+        let knows_its_end = group.log().quarantine().is_none();
+        match group.query(voter, PeerRequest::GetLogStatus).await {
+            Ok(PeerReply::LogStatus(status)) => knows_its_end && status.last >= group.log().bounds().1,
+            _ => false,
+        }
+    }
+
     async fn fetch(&self, log: &RaftLog, lost: &LostBatch, sources: &[Member]) -> Fetched {
         let (mut answers, mut damaged_copies) = (0, 1);
         let wanted = FetchBatches { from: lost.id.index, below: lost.id.index.next(), bytes_max: u32::MAX };

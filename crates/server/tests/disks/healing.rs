@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_client::{PartitionIndex, ProducerConfig, ProducerRecord};
 use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::work_service_client::WorkServiceClient;
@@ -9,6 +10,7 @@ use highwater_storage::directory::old_copy;
 use highwater_storage::disk::SimDisk;
 use tokio::time::timeout;
 
+use crate::disks::replaced_disks::lead_on;
 use crate::support::simulated::{NOW, Simulated, seeded};
 use crate::support::simulated_cluster::SimulatedCluster;
 use crate::support::work_queues::Queues;
@@ -169,6 +171,55 @@ async fn two_damaged_replicas_repair_each_other_once_both_run() {
     until_healthy_at(first.admin(), 3).await;
     assert!(values(&mut first.log(), "orders", 0, 0).await.into_iter().eq((0..4).map(large)));
     assert!(cluster.disks.iter().flat_map(SimDisk::files).all(|file| !file.starts_with("quarantine")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_is_recovered_from_a_replica_that_has_compacted_what_the_other_two_have_lost() {
+    let (cluster, mut nodes) = SimulatedCluster::start().await;
+    let configs = [("cleanup.policy".to_owned(), "compact".to_owned())].into();
+    let create =
+        v1::CreateTopicRequest { name: "table".to_owned(), partitions: 1, configs, ..Default::default() };
+    nodes[2].admin().create_topic(create).await.expect("created");
+    lead_on(&nodes[2], "table", 0, 3).await;
+    let third = nodes.pop().expect("three nodes");
+    let client = third.client(seeded(1));
+    let producer = client.producer(ProducerConfig::default()).expect("a producer");
+    for (number, node) in (0..).zip(nodes) {
+        for record in
+            [ProducerRecord::key_value(vec![number], large(number)), ProducerRecord::key_value("b", "new")]
+        {
+            producer.send("table", record).await.expect("sent").wait().await.expect("stored");
+        }
+        let disk = cluster.disk(number + 1);
+        eventually("the node has the record", async || find(disk, number).is_some()).await;
+        let admin = client.admin();
+        let goal = admin.compact_partition("table", PartitionIndex(0));
+        if number == 0 {
+            node.kill(disk).await;
+            goal.await.expect("a goal");
+        } else {
+            goal.await.expect("a goal");
+            node.kill(disk).await;
+        }
+        damage(disk, number);
+        let is_compacted = |(file, _): (String, usize)| file.contains("/history/");
+        eventually("node 3 has compacted it", async || find(cluster.disk(3), number).is_none_or(is_compacted))
+            .await;
+    }
+
+    let _damaged = [cluster.start_node(1).await, cluster.start_node(2).await];
+    let recover = async |accepted_end_offset| {
+        let request = v1::RecoverPartitionRequest {
+            topic: "table".to_owned(),
+            accepted_end_offset,
+            ..Default::default()
+        };
+        third.admin().recover_partition(request).await.map(tonic::Response::into_inner)
+    };
+    eventually("its leader gives up", async || recover(None).await.is_ok_and(|found| !found.has_leader)).await;
+    eventually("it has a leader", async || recover(Some(4)).await.is_ok_and(|found| found.has_leader)).await;
+    until_healthy_at(third.admin(), 3).await;
+    assert_eq!(values(&mut third.log(), "table", 0, 0).await, [large(0), large(1), b"new".to_vec()]);
 }
 
 #[tokio::test(start_paused = true)]
