@@ -47,6 +47,8 @@ pub use self::node::{
     BeforeReady, Node, NodeCertificates, NodeData, NodeEnvironment, StartOptions, check_definitions,
     load_certificates, open_bucket, open_restore_bucket,
 };
+/// What a recovery appends to the log of a partition.
+pub use highwater_broker::PartitionCommand;
 pub use highwater_bucket::StorageUrl;
 /// Functions and types for recovering the Raft groups of a stopped node.
 pub use highwater_consensus::{

@@ -133,6 +133,8 @@ pub enum Mutant {
     NewTopicSwept,
     /// Objects that only older restore points list are deleted.
     SweptByNewestPoint,
+    /// A survivor's manifest is taken for the newest one, although the lost replicas have replaced its objects.
+    SurvivorUnchecked,
     /// A deleted topic never gets the marker of a transaction that ends before the topic is brought back.
     MarkersNotOwed,
     /// A transaction commits an offset, although the group was reset since.
@@ -199,7 +201,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 90] = [
+    pub const ALL: [Self; 91] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::AppliedPastDurable,
@@ -259,6 +261,7 @@ impl Mutant {
         Self::UnfinishedUploadSwept,
         Self::NewTopicSwept,
         Self::SweptByNewestPoint,
+        Self::SurvivorUnchecked,
         Self::MarkersNotOwed,
         Self::ResetUndone,
         Self::GapUnfilled,

@@ -67,7 +67,7 @@ pub use highwater_node_runtime::request::{
 pub use highwater_node_runtime::transactions::{TransactionList, Transactions};
 pub use highwater_partition::{
     ActiveProducer, Condition, Fetched, FirstSequence, Isolation, KeyQuery, KeyRecords, NewRecord, OffsetQuery,
-    TrafficCounts,
+    PartitionCommand, TrafficCounts,
 };
 pub use highwater_restore_points::{
     BackupStatus, Backups, BucketReport, PointChoice, PointKind, RequestedPoint, RestoreMode, RestoreTopic,

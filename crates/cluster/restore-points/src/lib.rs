@@ -101,6 +101,7 @@ enum Work {
     Upload,
     Stamp,
     Copy,
+    Check,
     Return,
     Rewrite,
     RestorePoint,
@@ -145,6 +146,7 @@ impl Backups {
                 }
                 join_all([
                     backups.copy_borrowed(every).boxed(),
+                    backups.check_recovered(every).boxed(),
                     backups.return_records(every).boxed(),
                     backups.end_returns(every).boxed(),
                     backups.watch_bucket(every).boxed(),

@@ -87,6 +87,9 @@ impl Backups {
         let topics =
             saved.topics().map(|topic| topic.id).chain(saved.deleted_topics().map(|deleted| deleted.topic));
         let mut roots = Roots::new(oldest, &point, saved.version(), topics.gather());
+        if !mutant!(SurvivorUnchecked) {
+            roots.spare_recovered(&*archive.point(newest).await?);
+        }
         // A restored topic reads the objects of its pinned point until it has copied them (B5).
         for Pin { source, .. } in records.pins.values() {
             roots.pin(&*archive.point(source.point).await?);

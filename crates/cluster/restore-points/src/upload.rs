@@ -82,6 +82,21 @@ impl Backups {
         }
     }
 
+    pub(crate) async fn check_recovered(&self, every: Duration) {
+        loop {
+            let mut outcomes = Vec::new();
+            let mut due = self.archivers();
+            due.retain(Archiver::needs_check);
+            if !due.is_empty() && self.check_claim().await.is_ok() {
+                let steps: Vec<_> = due.iter().map(Archiver::check_recovered).collect();
+                outcomes = stream::iter(steps).buffered(CONCURRENT_TRANSFERS).collect().await;
+            }
+            if self.note_round(Work::Check, due, outcomes) == StepOutcome::Idle {
+                sleep(every).await;
+            }
+        }
+    }
+
     /// A pass of compaction may take hours, so this is a task of its own.
     pub(crate) async fn rewrite(&self, every: Duration) {
         loop {

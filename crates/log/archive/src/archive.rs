@@ -343,7 +343,11 @@ impl Archive {
         self.get_unnoted(key, range).await.map_err(|error| self.noted(error))
     }
 
-    async fn get_unnoted(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, ArchiveError> {
+    pub(crate) async fn get_unnoted(
+        &self,
+        key: &str,
+        range: Option<Range<u64>>,
+    ) -> Result<Bytes, ArchiveError> {
         let Location { stored_key, bytes_in_pack } = locate(key);
         let start = bytes_in_pack.as_ref().map_or(0, |bytes| bytes.start);
         let range = match range {

@@ -2,12 +2,13 @@
 //!
 //! An object is first listed by the owner in its key, or never. Once a manifest or a tail has dropped it, no later one lists
 //! it. So if the oldest point has passed its owner and does not list it, no retained point and no partition needs it.
-//! Garbage stays garbage, so neither a deposed leader nor a late request can do harm.
+//! Garbage stays garbage, so neither a deposed leader nor a late request can do harm. The exception is a partition that has
+//! continued from a survivor, whose manifest may have gone back (B10).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_types::{
-    ClusterId, Gather as _, MetadataVersion, PartitionId, PointNumber, RestorePointId, TopicId, mutant,
+    ClusterId, Gather as _, MetadataVersion, PartitionId, PointNumber, RestorePointId, Term, TopicId, mutant,
 };
 
 use crate::{ManifestVersion, ObjectKey, Owner, PackKey, RestorePoint};
@@ -18,7 +19,8 @@ pub struct Roots {
     oldest: RestorePointId,
     metadata_version: MetadataVersion,
     topics: BTreeSet<TopicId>,
-    manifest_versions: BTreeMap<PartitionId, ManifestVersion>,
+    /// The version that each manifest has reached, and the term of its last recovery.
+    manifests: BTreeMap<PartitionId, (ManifestVersion, Term)>,
     listed: BTreeSet<String>,
 }
 
@@ -30,10 +32,23 @@ impl Roots {
         metadata_version: MetadataVersion,
         topics: BTreeSet<TopicId>,
     ) -> Self {
-        let answered = point.partitions.iter().filter(|entry| !entry.is_stale);
-        let manifest_versions = answered.map(|entry| (entry.id, entry.manifest.version)).gather();
+        let answered =
+            point.partitions.iter().filter(|entry| !entry.is_stale && !entry.manifest.bounds.needs_check);
+        let manifests = answered
+            .map(|entry| (entry.id, (entry.manifest.version, entry.manifest.bounds.recovered_in)))
+            .gather();
         let listed = point.stored_keys().chain([oldest.to_string()]).gather();
-        Self { oldest, metadata_version, topics, manifest_versions, listed }
+        Self { oldest, metadata_version, topics, manifests, listed }
+    }
+
+    /// Keeps all objects of the partitions that have been recovered since the oldest point, or may be now (B10).
+    pub fn spare_recovered(&mut self, newest: &RestorePoint) {
+        for entry in &newest.partitions {
+            let recovered_in = self.manifests.get(&entry.id).map(|(_, recovered_in)| *recovered_in);
+            if entry.is_stale || recovered_in != Some(entry.manifest.bounds.recovered_in) {
+                self.manifests.remove(&entry.id);
+            }
+        }
     }
 
     /// Also keeps a point from which a topic was restored (B5). It stays whole, because other clusters can see it.
@@ -64,9 +79,9 @@ impl Roots {
         }
         // A newer object may be of a newer topic, or of a partition that has lost all its disks and counts from 1 again.
         let is_older = key.metadata_version < self.metadata_version;
-        match (key.owner, self.manifest_versions.get(&key.partition)) {
+        match (key.owner, self.manifests.get(&key.partition)) {
             (Owner::RestorePoint(number), _) => number <= self.oldest.number,
-            (Owner::Manifest(version), Some(reached)) => {
+            (Owner::Manifest(version), Some((reached, _))) => {
                 (is_older && version <= *reached) || mutant!(UnfinishedUploadSwept)
             }
             (Owner::Manifest(_), None) => {

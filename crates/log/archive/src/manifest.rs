@@ -13,7 +13,7 @@
 
 use std::ops::Range;
 
-use highwater_types::Offset;
+use highwater_types::{Offset, Term};
 
 use crate::ObjectRecord;
 
@@ -59,6 +59,10 @@ pub struct Bounds {
     pub restored_end: Offset,
     /// Whether all replicas have got the restored records. If tiering makes them cold again, they stay cold.
     pub has_returned: bool,
+    /// The term in which the partition last continued from a survivor, or 0. The lost replicas may have got further.
+    pub recovered_in: Term,
+    /// Whether the objects have yet to be compared with the bucket, in which the lost replicas may have replaced some (B10).
+    pub needs_check: bool,
 }
 
 /// A command in a partition's log.
@@ -94,6 +98,10 @@ impl Manifest {
         let ends_return = self.bounds.may_return() && bounds.has_returned;
         if bounds.local_start < self.bounds.local_start && !ends_return {
             return None;
+        }
+        // The change was proposed before the recovery, or by a leader that does not know of it.
+        if bounds.recovered_in != self.bounds.recovered_in {
+            (bounds.recovered_in, bounds.needs_check) = (self.bounds.recovered_in, self.bounds.needs_check);
         }
         // Retention may have raised the log start since the leader proposed the change.
         bounds.start = bounds.start.max(self.bounds.start);

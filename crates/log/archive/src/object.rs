@@ -187,6 +187,15 @@ pub fn total_bytes<'a>(objects: impl IntoIterator<Item = &'a ObjectRecord>) -> u
     objects.into_iter().map(|object| object.file.size).sum()
 }
 
+/// Reads the record of an object of `size` bytes from its last bytes. Returns `None` if they are damaged.
+pub(crate) fn describe(key: String, size: u64, end: Bytes) -> Option<ObjectRecord> {
+    let unread_bytes = size.checked_sub(end.len() as u64)?;
+    let Body { data, description } = trailer::decode(end, MAGIC).ok()?;
+    let file = wire::decode_file(description).ok()?;
+    let index_bytes = (unread_bytes + data.len() as u64).checked_sub(file.size)?.try_into().ok()?;
+    Some(ObjectRecord { key, file, index_bytes })
+}
+
 pub(crate) fn decode_index(file: &FileRecord, bytes: &[u8]) -> Result<BlockIndex, FormatError> {
     BlockIndex::decode(bytes, file.index_crc, file.size).ok_or(FormatError::Part("index"))
 }

@@ -105,6 +105,10 @@ struct Bounds {
     has_returned: bool,
     #[prost(int64, tag = "21")]
     keys_removed_below: i64,
+    #[prost(uint64, tag = "22")]
+    recovered_in: u64,
+    #[prost(bool, tag = "23")]
+    needs_check: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -305,6 +309,8 @@ fn write_bounds(bounds: crate::Bounds) -> Bounds {
         clean_below: bounds.clean_below.0,
         keys_removed_below: bounds.keys_removed_below.0,
         restored_end: bounds.restored_end.0,
+        recovered_in: bounds.recovered_in.0,
+        needs_check: bounds.needs_check,
         has_returned: bounds.has_returned,
     }
 }
@@ -320,6 +326,8 @@ fn read_bounds(bounds: Bounds) -> crate::Bounds {
         clean_below: Offset(bounds.clean_below),
         keys_removed_below: Offset(bounds.keys_removed_below),
         restored_end: Offset(bounds.restored_end),
+        recovered_in: highwater_types::Term(bounds.recovered_in),
+        needs_check: bounds.needs_check,
         has_returned: bounds.has_returned,
     }
 }

@@ -15,6 +15,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures_util::future::join_all;
 use highwater_storage::LogId;
 use highwater_types::{Gather as _, Incarnation, NodeId, Offset};
@@ -192,7 +193,7 @@ impl RaftGroup {
 
 impl RaftHost {
     /// Stops a replica, and makes it the only voter if it is still the survivor that the caller has `accepted`. The caller
-    /// starts it again, also after an error. Not cancel-safe.
+    /// starts it again, also after an error. The `commands` tell the state machine of the recovery. Not cancel-safe.
     ///
     /// # Errors
     /// Returns why the group does not continue from this replica.
@@ -201,6 +202,7 @@ impl RaftHost {
         group: &RaftGroup,
         losses: &Losses,
         accepted: &Survivor,
+        commands: Vec<Bytes>,
     ) -> Result<(), NoSurvivor> {
         self.stop_group(group.id()).await;
         let (log, reader) = (group.log(), Arc::clone(group.log()));
@@ -211,7 +213,7 @@ impl RaftHost {
             return Err(NoSurvivor::Changed);
         }
         assert_eq!(log.bounds().1, summary.last, "the stopped group {} has got entries", group.id());
-        make_sole_voter(log, self.member(), Vec::new()).await?;
+        make_sole_voter(log, self.member(), commands).await?;
         Ok(())
     }
 }

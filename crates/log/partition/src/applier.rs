@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use bytes::Bytes;
 use highwater_archive::Manifest;
 use highwater_storage::{Applied, Applier, Entry, Payload, RestoreError};
-use highwater_types::{Offset, mutant};
+use highwater_types::{Offset, Term, mutant};
 use parking_lot::Mutex;
 use prost::Message as _;
 
@@ -79,7 +79,7 @@ impl PartitionApplier {
         (applier, state)
     }
 
-    fn apply_command(&mut self, command: &[u8]) -> Applied {
+    fn apply_command(&mut self, command: &[u8], term: Term) -> Applied {
         match PartitionCommand::decode(command) {
             Ok(PartitionCommand::SetLogStart { offset, .. }) => {
                 self.log_start_moved = true;
@@ -113,6 +113,10 @@ impl PartitionApplier {
                 self.state.ages.lock().extend(marks);
                 Applied::default()
             }
+            Ok(PartitionCommand::Recovered) => {
+                self.state.archive.note_recovery(term);
+                Applied::default()
+            }
             Ok(PartitionCommand::Barrier) => Applied::default(),
             Err(error) => {
                 // Ignoring the command is safe, because every other node with this version ignores it as well.
@@ -143,7 +147,7 @@ impl Applier for PartitionApplier {
                 self.new_bytes += batch.size_in_bytes() as u64;
                 Applied::default()
             }
-            Payload::Control(command) => self.apply_command(command),
+            Payload::Control(command) => self.apply_command(command, entry.id.term),
             Payload::Blank | Payload::Membership(_) => Applied::default(),
         }
     }

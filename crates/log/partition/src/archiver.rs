@@ -4,6 +4,7 @@
 //! Older nodes ignore these changes, so the caller must check the feature level.
 
 mod capture;
+mod check_recovered;
 mod compact;
 mod copy_borrowed;
 mod hold;

@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 use highwater_archive::ManifestChange;
+use highwater_storage::RaftLog;
 use highwater_types::Offset;
 use prost::Message as _;
 
@@ -27,6 +28,8 @@ pub enum PartitionCommand {
     Barrier,
     /// Says by when records had arrived.
     DateRecords(Vec<AgeMark>),
+    /// Follows the entry with which a survivor has made itself the only voter.
+    Recovered,
     /// Raises the goals of compaction.
     Compact(CompactionGoals),
     /// Moves the erasure of keys on.
@@ -75,6 +78,10 @@ pub enum CommandError {
 }
 
 impl PartitionCommand {
+    /// Returns the control entries that a survivor appends to `log`. A log without segments belongs to another state machine.
+    pub fn after_recovery(log: &RaftLog) -> Vec<Bytes> {
+        log.segments().map(|_| Self::Recovered.encode()).into_iter().collect()
+    }
     /// Encodes the command as the payload of a control entry.
     pub fn encode(&self) -> Bytes {
         let body = match *self {
@@ -85,7 +92,10 @@ impl PartitionCommand {
             Self::ChangeManifest(ref change) => wire::Body::ChangeManifest(change.encode()),
             Self::EraseKeys(steps) => wire::Body::EraseKeys(steps),
             Self::Barrier => wire::Body::Barrier(wire::Barrier::default()),
-            Self::DateRecords(ref marks) => wire::Body::Barrier(wire::Barrier { marks: marks.clone() }),
+            Self::DateRecords(ref marks) => {
+                wire::Body::Barrier(wire::Barrier { marks: marks.clone(), is_recovery: false })
+            }
+            Self::Recovered => wire::Body::Barrier(wire::Barrier { marks: Vec::new(), is_recovery: true }),
         };
         let command = wire::Command { version: VERSION, body: Some(body) };
         Bytes::from(command.encode_to_vec())
@@ -109,6 +119,7 @@ impl PartitionCommand {
             Some(wire::Body::Barrier(barrier)) if !barrier.marks.is_empty() => {
                 Ok(Self::DateRecords(barrier.marks))
             }
+            Some(wire::Body::Barrier(barrier)) if barrier.is_recovery => Ok(Self::Recovered),
             Some(wire::Body::Barrier(_)) => Ok(Self::Barrier),
             Some(wire::Body::Compact(goals)) => Ok(Self::Compact(goals.into())),
             Some(wire::Body::EraseKeys(steps)) => Ok(Self::EraseKeys(steps)),
@@ -161,6 +172,8 @@ mod wire {
     pub(super) struct Barrier {
         #[prost(message, repeated, tag = "1")]
         pub(super) marks: Vec<crate::AgeMark>,
+        #[prost(bool, tag = "2")]
+        pub(super) is_recovery: bool,
     }
 }
 
@@ -179,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_command_of_a_newer_version_is_rejected() {
-        let newer = wire::Command { version: 2, body: Some(wire::Body::Barrier(wire::Barrier {})) };
+        let newer = wire::Command { version: 2, body: Some(wire::Body::Barrier(wire::Barrier::default())) };
         assert_eq!(PartitionCommand::decode(&newer.encode_to_vec()), Err(CommandError::Version { version: 2 }));
         let unknown = wire::Command { version: 1, body: None };
         assert_eq!(

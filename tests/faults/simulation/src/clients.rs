@@ -25,6 +25,7 @@ mod progress_probe;
 mod queue_load;
 pub(crate) mod queue_worker;
 mod single_replica_topic;
+pub(crate) mod survivor_probe;
 mod topic_admin;
 mod transactions;
 mod watermark_probe;
@@ -242,7 +243,7 @@ impl Shared {
             self.in_flight.send_modify(|count| *count += 1);
             tokio::task::spawn_local(mix::stubs::run(self.clone()));
         }
-        if let Some(bucket) = self.bucket.clone().filter(|_| machine == 1) {
+        if let Some(bucket) = self.bucket.clone().filter(|_| machine == 1 && !self.load.loses_majority) {
             self.in_flight.send_modify(|count| *count += 1);
             tokio::spawn(backups::run(self.clone(), bucket));
         }
@@ -258,6 +259,9 @@ impl Shared {
         }
         if let Some(hardship) = self.load.hardship.filter(|_| machine == 1) {
             tokio::task::spawn_local(hardship_probe::run(self.clone(), hardship));
+        }
+        if self.load.loses_majority && machine == 1 {
+            tokio::task::spawn_local(survivor_probe::run(self.clone()));
         }
         if self.load.has_small_disks && machine == 1 {
             tokio::task::spawn_local(full_disk_probe::run(self.clone()));

@@ -27,6 +27,11 @@ pub(crate) enum Order {
         index: usize,
         for_ms: u64,
     },
+    /// Kills a node, and starts it later with an empty disk.
+    LoseDisk {
+        index: usize,
+        for_ms: u64,
+    },
     /// Starts the twin with an empty disk.
     StartTwin,
     /// Takes the snapshot for [`Impairment::OldCopy`].

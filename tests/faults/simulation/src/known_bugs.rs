@@ -98,6 +98,10 @@ fn needs_hardship(mutant: Mutant) -> bool {
     matches!(mutant, Mutant::SlowVotesMissed | Mutant::PlanIgnoresSync)
 }
 
+fn needs_survivor(mutant: Mutant) -> bool {
+    mutant == Mutant::SurvivorUnchecked
+}
+
 fn needs_full_disks(mutant: Mutant) -> bool {
     mutant == Mutant::DeletionWaitsForRoom
 }
@@ -226,7 +230,10 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         Mutant::TombstonesDroppedEarly | Mutant::MarkIgnored => vec![FaultKind::SlowDisk],
         Mutant::QuarantineStays | Mutant::BatchNotFetched => vec![FaultKind::DamagedBatches],
         // A hardship or small disks replace the faults.
-        Mutant::SlowVotesMissed | Mutant::PlanIgnoresSync | Mutant::DeletionWaitsForRoom => Vec::new(),
+        Mutant::SlowVotesMissed
+        | Mutant::PlanIgnoresSync
+        | Mutant::DeletionWaitsForRoom
+        | Mutant::SurvivorUnchecked => Vec::new(),
         Mutant::InitializeTwice => vec![FaultKind::EmptyDisk, FaultKind::Kill, FaultKind::Isolate],
     }
 }
@@ -239,7 +246,10 @@ pub(crate) fn survey(arguments: &Arguments) -> ExitCode {
         _ => Mutant::ALL
             .into_iter()
             .filter(|mutant| {
-                needs_hardship(*mutant) || needs_full_disks(*mutant) || !faults_for(*mutant).is_empty()
+                needs_hardship(*mutant)
+                    || needs_full_disks(*mutant)
+                    || needs_survivor(*mutant)
+                    || !faults_for(*mutant).is_empty()
             })
             .map(name_of)
             .collect(),
@@ -265,6 +275,7 @@ pub(crate) fn survey(arguments: &Arguments) -> ExitCode {
             compaction,
             hardship: arguments.hardship || needs_hardship(mutant),
             full_disks: arguments.full_disks || needs_full_disks(mutant),
+            survivor: arguments.survivor || needs_survivor(mutant),
             transactions: arguments.transactions || concerns_transactions(mutant),
             mix: arguments.mix || mix_for(mutant).is_some(),
             stubs: arguments.stubs.or(mix_for(mutant)),

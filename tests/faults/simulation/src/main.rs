@@ -99,6 +99,9 @@ struct Arguments {
     /// Instead of random faults, fill disks of unequal size with records, and then follow the status's advice.
     #[arg(long, conflicts_with_all = ["only_queue", "faults", "operator", "half_working", "hardship", "mix", "days"])]
     full_disks: bool,
+    /// Instead of random faults, lose two of a tiered partition's three disks, and continue from the third.
+    #[arg(long, conflicts_with_all = ["nodes", "only_queue", "faults", "operator", "half_working", "hardship", "mix", "days", "full_disks"])]
+    survivor: bool,
     /// Let each seed draw its own mix of transactions, compaction, queues, deletions and resets on the same topics.
     #[arg(long, conflicts_with_all = ["only_queue", "operator", "half_working", "classic_group"])]
     mix: bool,
@@ -150,7 +153,7 @@ impl Arguments {
         let is_drawn = |feature: Feature| self.mix && feature.is_in(self.seed);
         Options {
             seed: self.seed,
-            nodes: self.nodes,
+            nodes: self.nodes.or(self.survivor.then_some(clients::survivor_probe::NODES)),
             days: self.days,
             has_classic_group: self.classic_group,
             has_only_queue: self.only_queue,
@@ -158,10 +161,11 @@ impl Arguments {
             impairment: self.half_working.then(|| Impairment::of_seed(self.seed)),
             hardship: self.hardship.then(|| Hardship::of_seed(self.seed)),
             has_small_disks: self.full_disks,
+            loses_majority: self.survivor,
             has_tls: self.tls || is_drawn(Feature::Tls),
             has_compaction: self.compaction,
             has_transactions: self.transactions,
-            has_bucket: self.bucket || is_drawn(Feature::Bucket),
+            has_bucket: self.bucket || self.survivor || is_drawn(Feature::Bucket),
             has_mix: self.mix,
             stubs: self.stubs.unwrap_or(if self.mix { StubLoad::of_seed(self.seed) } else { StubLoad::Off }),
             faults: self.faults.clone(),

@@ -54,6 +54,8 @@ pub(crate) struct Options {
     pub(crate) hardship: Option<Hardship>,
     /// True if the only fault is that records fill the disks.
     pub(crate) has_small_disks: bool,
+    /// Whether a tiered partition is recovered from its survivor, instead of random faults.
+    pub(crate) loses_majority: bool,
     /// True if all connections use TLS, and nodes and clients log in with certificates.
     pub(crate) has_tls: bool,
     pub(crate) has_compaction: bool,
@@ -138,7 +140,7 @@ fn schedule(options: &Options) -> Schedule {
             schedule.kinds.push(FaultKind::Pause);
         }
     }
-    if options.hardship.is_some() || options.has_small_disks {
+    if options.hardship.is_some() || options.has_small_disks || options.loses_majority {
         (schedule.kinds, schedule.length) = (Vec::new(), hardship::LASTS_MAX);
     }
     if options.has_compaction && seed.is_multiple_of(2) {

@@ -209,6 +209,9 @@ fn seed_arguments(arguments: &Arguments, seed: u64) -> Vec<String> {
     if arguments.full_disks {
         line.push("--full-disks".to_owned());
     }
+    if arguments.survivor {
+        line.push("--survivor".to_owned());
+    }
     if arguments.mix {
         line.push("--mix".to_owned());
     }

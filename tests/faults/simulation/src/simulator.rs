@@ -329,6 +329,11 @@ impl<'a> Simulator<'a> {
                 self.start(index);
                 self.after(for_ms, Action::Mount(index));
             }
+            Order::LoseDisk { index, for_ms } => {
+                self.kill(index);
+                self.machines[index].empty_disk();
+                self.after(for_ms, Action::Start(index));
+            }
             Order::CopyDisk { index } => self.snapshot.copy_from(&self.machines[index].disk),
             Order::Impair { index, impairment } => self.impair(index, impairment),
             Order::Impose(hardship) => self.impose(hardship),

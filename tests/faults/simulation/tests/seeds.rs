@@ -109,6 +109,12 @@ fn each_advice_for_full_disks_frees_them() {
 }
 
 #[test]
+fn a_tiered_partition_keeps_its_records_when_it_continues_from_an_outdated_survivor() {
+    let output = simulate(&["--survivor", "--seed", "1", "--seeds", if is_quick() { "1" } else { "4" }]);
+    assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
+}
+
+#[test]
 fn a_compacted_topic_keeps_the_newest_value_of_each_key_under_faults() {
     if is_quick() {
         return skip(FULL_ONLY);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use highwater_consensus::{ConsensusError, Losses, NoSurvivor, Survivor};
 use highwater_controller::TopicRecord;
+use highwater_partition::PartitionCommand;
 use highwater_types::PartitionId;
 
 use super::running::Running;
@@ -22,7 +23,8 @@ impl LocalReplicas {
         let replicas = Arc::clone(self);
         let work = tokio::spawn(async move {
             let running = replicas.claim_running(id).ok_or(NoSurvivor::Changed)?;
-            let outcome = replicas.host.continue_from(running.group(), &losses, &accepted).await;
+            let commands = PartitionCommand::after_recovery(running.group().log());
+            let outcome = replicas.host.continue_from(running.group(), &losses, &accepted, commands).await;
             running.wake_waiters();
             drop(running);
             if outcome.is_ok() {

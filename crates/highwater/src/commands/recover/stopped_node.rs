@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use highwater_cli::error::CliError;
 use highwater_controller::{MetadataCommand, MetadataImage, MetadataState, Recovery};
-use highwater_server::{LogSummary, Member, make_sole_voter, put_in_doubt, summarize_log};
+use highwater_server::{LogSummary, Member, PartitionCommand, make_sole_voter, put_in_doubt, summarize_log};
 use highwater_storage::directory::{
     DataDirectory, DirectoryError, DirectoryOptions, Identity, JournalPlace, RecoveryRecord, Shutdown, old_copy,
 };
@@ -129,8 +129,11 @@ impl StoppedNode {
         for (log, stands) in self.groups() {
             // Corrupt groups stay out of service. Empty groups have nothing to recover.
             if stands.is_ok_and(|stands| stands.last.is_some()) {
-                let commands =
-                    if log.id() == RaftGroupId::Metadata { vec![command.clone()] } else { Vec::new() };
+                let commands = if log.id() == RaftGroupId::Metadata {
+                    vec![command.clone()]
+                } else {
+                    PartitionCommand::after_recovery(&log)
+                };
                 make_sole_voter(&log, member, commands).await.map_err(not_recoverable)?;
             }
         }

@@ -106,6 +106,15 @@ impl ArchiveState {
         });
     }
 
+    pub(crate) fn note_recovery(&self, term: Term) {
+        self.update(|manifest| {
+            if let Some(Manifest { bounds, .. }) = manifest.as_mut().map(Arc::make_mut) {
+                bounds.recovered_in = term;
+                bounds.needs_check = !highwater_types::mutant!(SurvivorUnchecked);
+            }
+        });
+    }
+
     pub(crate) fn restore(&self, restored: Option<Manifest>) {
         *self.hold.lock() = None;
         self.update(|manifest| *manifest = restored.map(Arc::new));

@@ -173,7 +173,10 @@ async fn compare(shared: &Shared, client: &Client, name: &str, acknowledged: Off
     }
 }
 
-async fn read(client: &Client, topic: &str) -> Result<(BTreeMap<Offset, Record>, Offset), ClientError> {
+pub(super) async fn read(
+    client: &Client,
+    topic: &str,
+) -> Result<(BTreeMap<Offset, Record>, Offset), ClientError> {
     let admin = client.admin();
     let end = admin.offsets(topic, &[PARTITION], OffsetPlace::Latest).await?[0].unwrap_or_default();
     let mut next = admin.offsets(topic, &[PARTITION], OffsetPlace::Earliest).await?[0].unwrap_or_default();

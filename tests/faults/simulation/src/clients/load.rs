@@ -40,6 +40,8 @@ pub(crate) struct Load {
     pub(crate) impairment: Option<Impairment>,
     pub(crate) hardship: Option<Hardship>,
     pub(crate) has_small_disks: bool,
+    /// Whether a tiered partition is recovered from its survivor.
+    pub(crate) loses_majority: bool,
     pub(crate) nodes: u64,
     /// Number of consumer group members.
     pub(crate) members: u32,
@@ -97,6 +99,7 @@ impl Load {
             impairment: options.impairment,
             hardship: options.hardship,
             has_small_disks: options.has_small_disks,
+            loses_majority: options.loses_majority,
             administers,
             nodes: options.nodes.unwrap_or(most),
             members,
@@ -114,6 +117,7 @@ impl Load {
             && options.impairment.is_none()
             && options.hardship.is_none()
             && !options.has_small_disks
+            && !options.loses_majority
         {
             return load;
         }

@@ -51,7 +51,12 @@ pub(super) async fn run(shared: Arc<Shared>, number: u32) {
             }
         }
         // A slow simulated disk stores only a few kilobytes a second, and a small one must not fill with what stays.
-        let slower_by = if shared.load.hardship.is_some() || shared.load.has_small_disks { 30 } else { 1 };
+        let slower_by =
+            if shared.load.hardship.is_some() || shared.load.has_small_disks || shared.load.loses_majority {
+                30
+            } else {
+                1
+            };
         sleep(Duration::from_millis(slower_by * chance.within(5..80))).await;
     }
     // Ignore the result, because `collect` already reports the outcome of each record.
