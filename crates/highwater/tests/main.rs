@@ -3,6 +3,7 @@
 
 mod support;
 
+mod access_rules;
 mod apply;
 mod catch_up_memory;
 mod certificate_changes;

@@ -66,6 +66,7 @@ impl AccessList {
         if user.name == ADMIN {
             return true;
         }
+        let reads_copies = operation == Operation::Read && resource.has_copies_of_queues();
         let mut is_allowed = false;
         for rule in self.rules_for(user, host) {
             if !rule.covers(resource) {
@@ -74,6 +75,7 @@ impl AccessList {
             let is_meant = rule.names(operation);
             match rule.permission {
                 Permission::Deny if is_meant => return false,
+                Permission::Allow if reads_copies && !matches!(rule.pattern, Pattern::Literal(_)) => {}
                 Permission::Allow if is_meant || rule.operation.implies(operation) => is_allowed = true,
                 _ => {}
             }
@@ -170,7 +172,10 @@ impl AccessList {
         resource: Resource<'_>,
     ) -> bool {
         let mut denials = self.anonymous_denials(claimed, host);
-        !denials.any(|rule| rule.names(operation) && rule.covers(resource))
+        let reads_copies = operation == Operation::Read && resource.has_copies_of_queues();
+        !denials.any(|rule| {
+            rule.names(operation) && (rule.covers(resource) || (reads_copies && rule.kind == resource.kind))
+        })
     }
 
     /// Like [`Self::allows_all`], for a client of a node without logins.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use highwater_types::topic_name::SCHEMAS_TOPIC;
+use highwater_types::topic_name::{DELAYED_TOPIC, SCHEMAS_TOPIC, STRAGGLERS_TOPIC};
 
 use crate::AddressRange;
 
@@ -148,6 +148,11 @@ pub enum Operation {
 }
 
 impl<'a> Resource<'a> {
+    /// Returns whether this is an internal topic with messages of all queues. A right to read it is never given in
+    /// passing, because it would get around the rules for those queues.
+    pub(crate) fn has_copies_of_queues(self) -> bool {
+        self.kind == ResourceKind::Topic && [DELAYED_TOPIC, STRAGGLERS_TOPIC].contains(&self.name)
+    }
     /// Name of the cluster resource, as in Kafka.
     pub const CLUSTER_NAME: &'static str = "kafka-cluster";
     /// The cluster.

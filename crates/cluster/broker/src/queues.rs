@@ -194,6 +194,11 @@ impl Queues {
         }
     }
 
+    /// Returns whether a topic has this name, by this node's metadata.
+    pub fn has_topic(&self, name: &str) -> bool {
+        self.cluster.image().topic_by_name(name).is_some()
+    }
+
     /// Returns all queues, ordered by host and name.
     pub fn queues(&self) -> Vec<QueueOnTopic> {
         let image = self.cluster.image();

@@ -138,6 +138,9 @@ impl QueueSession {
     ) -> Result<(QueueOnTopic, bool), QueueError> {
         let properties =
             QueueProperties { never_adopts: properties.never_adopts || !self.may_adopt(name), ..properties };
+        if !properties.never_adopts && properties.options.source.is_none() {
+            self.check_adoption(name).await?;
+        }
         let mut attempts_left = DECLARATION_ATTEMPTS;
         loop {
             attempts_left -= 1;

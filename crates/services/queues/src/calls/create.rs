@@ -37,6 +37,10 @@ impl QueueSession {
             let found = self.find(to::AlterTopicSettings, &request.name).await.map_err(broker_error)?;
             let dead_letter_queue = request.dead_letter_queue.clone().unwrap_or_default();
             self.check_dead_letter_queue(&request.name, &dead_letter_queue)?;
+            // A lower limit would turn the waiting messages into dead letters.
+            if found.queue().properties.options.dead_letter_exchange.is_some() {
+                self.check_found_queue(to::Consume, &found.found)?;
+            }
             let change = SettingsChange::new(request)?;
             self.prepare_dead_letter_queue(&found.queue().name, &dead_letter_queue).await?;
             let altered =

@@ -33,10 +33,24 @@ impl QueueSession {
         exchange: &str,
         routing_key: Option<&str>,
     ) -> Result<(), BrokerError> {
-        if self.has_permissions() {
-            self.check_queue(to::Consume, queue)?;
-        }
+        // Whoever chooses where the messages go can read them there.
+        self.check_queue(to::Consume, queue)?;
         self.check_next_exchange(exchange, routing_key)
+    }
+
+    /// Checks that the client may read the topic that a new queue would adopt. The queue's limits and policies would
+    /// otherwise copy that topic's records to other queues.
+    pub(crate) async fn check_adoption(&self, queue: &str) -> Result<(), BrokerError> {
+        let topic = self.usual_topic(queue);
+        let is_new = || self.host().is_default() && self.queues().known_queue(queue).is_none();
+        if self.rights().may(to::Consume, &topic) || !is_new() {
+            return Ok(());
+        }
+        self.broker.cluster().refresh().await?;
+        if is_new() && self.broker.queues().has_topic(&topic) {
+            self.rights().require(to::Consume, &topic)?;
+        }
+        Ok(())
     }
 
     /// Checks that the client may declare an exchange with these properties.

@@ -1,0 +1,55 @@
+//! Tests that no command leads around an access rule.
+
+use std::path::{Path, PathBuf};
+
+use crate::support::node::stderr;
+use crate::support::secure_cluster::SecureCluster;
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+/// Creates a user with these options, and returns its profile.
+fn create_user(cluster: &SecureCluster, name: &str, options: &str) -> PathBuf {
+    let profile = cluster.file(&format!("{name}.toml"));
+    cluster
+        .admin(&[&["user", "create", name, "--out", profile.to_str().unwrap()][..], &words(options)].concat());
+    profile
+}
+
+#[track_caller]
+fn assert_refused(cluster: &SecureCluster, profile: &Path, command: &[&str], reason: &str) {
+    let refused = cluster.run(Some(profile), command);
+    assert!(
+        !refused.status.success() && stderr(&refused).contains(reason),
+        "{command:?}: {}",
+        stderr(&refused)
+    );
+}
+
+#[test]
+fn the_cluster_copies_records_only_for_a_user_who_may_read_them() {
+    let cluster = SecureCluster::start(1);
+    let mailer = create_user(&cluster, "mailer", "--read * --write mine");
+    for command in [
+        "topic create payroll",
+        "queue create mine",
+        "queue create salaries --dead-letter-queue mine",
+        "queue put salaries later --delay 1h",
+        "acl add mailer create --cluster",
+        "acl add mailer alter-configs --topic *",
+        "acl add mailer read --topic payroll --deny",
+        "acl add mailer read --topic salaries --deny",
+    ] {
+        cluster.admin(&words(command));
+    }
+    for command in [
+        "queue create payroll --message-ttl 1ms --dead-letter-queue mine",
+        "queue create payroll --message-ttl 1ms",
+        "queue alter salaries --message-ttl 1ms",
+        "consume __highwater_delayed --until-end",
+    ] {
+        assert_refused(&cluster, &mailer, &words(command), "no right to read");
+    }
+    cluster.done(Some(&mailer), &words("queue create drafts --dead-letter-queue mine"));
+}
