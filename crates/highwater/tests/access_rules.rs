@@ -53,3 +53,23 @@ fn the_cluster_copies_records_only_for_a_user_who_may_read_them() {
     }
     cluster.done(Some(&mailer), &words("queue create drafts --dead-letter-queue mine"));
 }
+
+#[test]
+fn a_deleted_user_loses_its_password_and_its_rights_but_no_denial_even_if_it_deletes_itself() {
+    let cluster = SecureCluster::start(1);
+    let intern = create_user(&cluster, "intern", "--read news");
+    for command in [
+        "acl add intern alter --cluster",
+        "acl add User:intern all --topic payroll --deny",
+        "quota set intern --produce 1MiB",
+    ] {
+        cluster.admin(&words(command));
+    }
+    let deleted = cluster.run(Some(&intern), &words("user delete intern"));
+    assert!(deleted.status.success() && stderr(&deleted).contains("kept 1 deny rule"), "{}", stderr(&deleted));
+    let list = |kind| {
+        serde_json::from_str::<Vec<serde_json::Value>>(&cluster.admin(&[kind, "list", "-o", "json"])).unwrap()
+    };
+    assert_eq!((list("user"), list("quota")), (vec![], vec![]));
+    assert!(matches!(&list("acl")[..], [rule] if rule["deny"] == true), "{:?}", list("acl"));
+}

@@ -60,7 +60,23 @@ impl Admin {
     /// # Errors
     /// Returns an error if the cluster rejects the request or is unreachable.
     pub async fn delete_user(&self, name: &str) -> Result<(), ClientError> {
-        let request = DeleteUserRequest { name: name.to_owned() };
+        self.send_user_deletion(name, false).await.map(drop)
+    }
+
+    /// Like [`Admin::delete_user`], and also removes the user's quota and the rules that allow it something. Returns the
+    /// number of its deny rules, which stay.
+    ///
+    /// # Errors
+    /// Also returns an error if the node is older than 0.7.0, and has deleted only the password.
+    pub async fn delete_user_with_rights(&self, name: &str) -> Result<u32, ClientError> {
+        self.send_user_deletion(name, true).await?.ok_or_else(|| ClientError::Protocol {
+            detail: "the node has deleted only the password; repeat this once all nodes are upgraded"
+                .to_owned(),
+        })
+    }
+
+    async fn send_user_deletion(&self, name: &str, with_rights: bool) -> Result<Option<u32>, ClientError> {
+        let request = DeleteUserRequest { name: name.to_owned(), with_rights };
         let call = |server: Server| {
             let request = request.clone();
             async move { server.access().delete_user(request).await }
@@ -68,7 +84,7 @@ impl Admin {
         self.cluster.find_live().await?;
         let response = self.cluster.connections.call_any(call).await?;
         self.cluster.saw_metadata_version(response.metadata_version);
-        Ok(())
+        Ok(response.kept_deny_rules)
     }
 
     /// Revokes all certificates issued to a user so far. If this client logs in with one of the user's certificates,

@@ -52,9 +52,14 @@ impl AccessService for Api {
     ) -> Result<Response<v1::DeleteUserResponse>, Status> {
         let session = self.session(&request);
         let grant = session.grant(to::AlterCluster, "DeleteUser").map_err(status)?;
-        let name = request.into_inner().name;
+        let v1::DeleteUserRequest { name, with_rights } = request.into_inner();
+        // The password goes first, and one grant covers all steps, because the client may be deleting its own user.
         let metadata_version = grant.set_user(&name, Vec::new()).await.map_err(status)?;
-        Ok(Response::new(v1::DeleteUserResponse { metadata_version }))
+        if !with_rights {
+            return Ok(Response::new(v1::DeleteUserResponse { metadata_version, kept_deny_rules: None }));
+        }
+        let (metadata_version, kept) = grant.remove_rights(&name).await.map_err(status)?;
+        Ok(Response::new(v1::DeleteUserResponse { metadata_version, kept_deny_rules: kept.try_into().ok() }))
     }
 
     async fn list_users(

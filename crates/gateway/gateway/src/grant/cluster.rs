@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use highwater_access::{
-    AccessRule, Mechanism, Quota, QuotaEntity, ScramCredential, SubjectMapping, check_administrators,
+    AccessRule, Mechanism, Permission, Quota, QuotaEntity, QuotaKind, ScramCredential, SubjectMapping,
+    check_administrators,
 };
 use highwater_broker::{
     AccessRecords, BrokerError, ClusterStatus, LogDirectory, MetadataQuorum, MovingPartition, NodeDescription,
@@ -66,6 +67,23 @@ impl<'a> Grant<'a, to::AlterCluster> {
         let verb = if credentials.is_empty() { "delete" } else { "set" };
         self.session.rights.log_change(&format_args!("{verb} the password of {name}"));
         Box::pin(self.broker().cluster().set_user(name, credentials))
+    }
+
+    /// Removes what the next user of a name would inherit: its quota and its allow rules, under both spellings. Returns
+    /// the metadata version, and the number of deny rules that stay.
+    pub async fn remove_rights(&self, user: &str) -> Result<(u64, usize), BrokerError> {
+        let cluster = self.broker().cluster();
+        cluster.refresh().await?;
+        let (records, spellings) = (cluster.access(), [user.to_owned(), format!("User:{user}")]);
+        let rules = spellings.iter().flat_map(|name| records.rules.naming(name)).cloned();
+        let (denials, grants): (Vec<_>, Vec<_>) = rules.partition(|rule| rule.permission == Permission::Deny);
+        for name in spellings {
+            let entity = QuotaEntity { kind: QuotaKind::User, name: Some(name) };
+            if records.quotas.contains_key(&entity) {
+                self.change_quota(entity, Quota { produce: Some(0), consume: Some(0) }, false).await?;
+            }
+        }
+        Ok((self.change_access_rules(Vec::new(), grants).await?, denials.len()))
     }
 
     /// See [`highwater_broker::Cluster::change_quota`].

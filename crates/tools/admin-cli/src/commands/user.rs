@@ -7,13 +7,11 @@ use highwater_access::{Requester, plain_user};
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
-use highwater_cli::output::{escaped, print_json, print_text, say};
-use highwater_client::v1::quota::Entity;
+use highwater_cli::output::{counted, escaped, print_json, print_text, say};
 use highwater_client::{Admin, Client, ClientConfig, ClientError, Profile};
 use highwater_types::dynamic_settings::SUPER_USERS;
 use serde_json::json;
 
-use crate::commands::quota::{quota_of, set_quota};
 use crate::delete_by_name::delete_by_name;
 
 #[derive(Debug, Subcommand)]
@@ -22,7 +20,7 @@ pub enum UserCommand {
     Create(create::CreateArgs),
     /// List the users that have a password
     List,
-    /// Delete users with their access rules and quotas
+    /// Delete users with their quotas and the rules that allow them something
     #[command(after_help = examples!("highwater user delete billing"))]
     Delete {
         /// Names of the users
@@ -59,15 +57,19 @@ pub async fn run(
 /// Leaves nothing under either spelling that the next user of this name would inherit.
 async fn delete(name: &str, admin: &Admin) -> Result<(), ClientError> {
     let plain = plain_user(name);
-    let rules = admin.list_access_rules().await?.into_iter().filter(|rule| plain_user(&rule.user) == plain);
-    admin.change_access_rules(Vec::new(), rules.collect()).await?;
-    set_quota(admin, quota_of(Entity::User(plain.to_owned()), Some(0), Some(0))).await?;
-    admin.delete_user(plain).await?;
+    // Only a warning, so a caller without the right to read the settings does without it.
+    let settings = admin.cluster_settings().await.unwrap_or_default();
     if name != plain {
         admin.delete_user(name).await?;
     }
-    // Only a warning, so a caller without the right to read the settings does without it.
-    let settings = admin.cluster_settings().await.unwrap_or_default();
+    match admin.delete_user_with_rights(plain).await? {
+        0 => {}
+        kept => say(&format!(
+            "kept {}, because a certificate or a login token of this name still works; `highwater acl list --user {}` shows them",
+            counted(kept.into(), "deny rule"),
+            escaped(plain)
+        )),
+    }
     if settings
         .iter()
         .any(|setting| setting.name == SUPER_USERS && Requester::from(plain).is_among(&setting.value))

@@ -177,6 +177,12 @@ fn reconfigure(change: &mut Change, topic: &TopicDescription, own: &ConfigOverri
 
 /// Compares the values in effect, because removing `retention.ms = -1` means the default of seven days.
 fn warn(change: &mut Change, mut defaults: ConfigOverrides, own: &ConfigOverrides, wanted: &ConfigOverrides) {
+    let is_protected =
+        |config: &ConfigOverrides| config.get(DELETION_PROTECTION).is_some_and(|value| value == "true");
+    change.warn_if(
+        is_protected(own) && !is_protected(wanted),
+        "without its protection, the topic can be deleted",
+    );
     // The cluster's defaults never remove the records of a keyed topic.
     defaults.retain(|name, _| !is_keyed(own) || (name != "cleanup.policy" && !name.starts_with("retention.")));
     let effective = |own: &ConfigOverrides| {

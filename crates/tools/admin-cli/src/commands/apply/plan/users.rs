@@ -1,6 +1,7 @@
 //! Plans the changes of passwords, rules and quotas. No password is ever shown.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use highwater_access::{why_name_is_unmatchable, why_user_is_unmatchable};
 use highwater_cli::output::{escaped, say};
 use highwater_client::v1::AccessRule;
 use highwater_client::v1::quota::Entity;
@@ -21,6 +22,13 @@ pub(super) async fn plan(
     admin: &Admin,
     plan: &mut Plan,
 ) -> Result<(), ClientError> {
+    for (name, Listed { place, wanted }) in &objects.users {
+        if let Some(reason) =
+            wanted.as_ref().and_then(|new| why_unmatchable(name, new, current.users.get(name)))
+        {
+            plan.refuse(place, reason);
+        }
+    }
     let users: Vec<_> = objects
         .users
         .iter()
@@ -40,6 +48,16 @@ pub(super) async fn plan(
         plan.changes.push(change);
     }
     Ok(())
+}
+
+/// The cluster would refuse such a name only after other objects have been changed. What it has stored may stay.
+fn why_unmatchable(name: &str, new: &User, old: Option<&CurrentUser>) -> Option<String> {
+    let mut added =
+        new.rules.iter().filter(|rule| old.is_none_or(|old| !old.rules.contains_key(rule))).peekable();
+    let gets_password = new.password.is_some() && old.is_none_or(|old| !old.has_password);
+    let of_user = why_user_is_unmatchable(name).filter(|_| gets_password || added.peek().is_some());
+    of_user
+        .or_else(|| added.filter(|rule| rule.name != "*").find_map(|rule| why_name_is_unmatchable(&rule.name)))
 }
 
 async fn user(
@@ -64,6 +82,7 @@ async fn user(
         remove.flat_map(|(rule, users)| users.iter().map(|user| rule.for_user(user))).collect();
     add.iter().for_each(|rule| _ = change.compare("rule", None, Some(shown(rule))));
     remove.iter().for_each(|rule| _ = change.compare("rule", Some(shown(rule)), None));
+    change.warn_if(remove.iter().any(|rule| rule.deny), "without its deny rule, the user can gain access");
     if !add.is_empty() || !remove.is_empty() {
         change.steps.push(Step::ChangeRules { add, remove });
     }
