@@ -55,11 +55,13 @@ impl FrontEnds {
         forwarding: Forwarding,
         connections: OpenConnections,
         config: &NodeConfig,
+        tls: Option<highwater_tls::NodeTls>,
         classic_delivery_count: bool,
         stopping: CancellationToken,
     ) -> Self {
         let (oidc, audience_claim) = (config.oidc.clone(), config.oidc_audience_claim.clone());
-        let access = Access::new(Arc::clone(&broker), config.login(), oidc, audience_claim, stopping.clone());
+        let access = Access::new(Arc::clone(&broker), config.login(), oidc, audience_claim, stopping.clone())
+            .with_tls(tls);
         let gateway = Gateway::new(Arc::clone(&broker), access, forwarding.clone());
         let readers = Readers::new(Arc::clone(&broker), forwarding.clone());
         let plan = MemoryPlan::of(config);

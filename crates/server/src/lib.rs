@@ -83,7 +83,7 @@ pub async fn serve_grpc<IO: ClientStream>(
     let forwarded_bytes = MemoryPlan::of(&config).forwarded_bytes;
     let forwarding =
         Forwarding::new(node, Arc::new(|endpoint| endpoint.connect_lazy()), KnownNodes::new(), forwarded_bytes);
-    let grpc = FrontEnds::new(broker, forwarding, Default::default(), &config, false, stopping)
+    let grpc = FrontEnds::new(broker, forwarding, Default::default(), &config, None, false, stopping)
         .grpc(bootstrap, None)
         .await?;
     let incoming = incoming.map(|accepted| accepted.map(|io| Box::new(io) as Box<dyn ClientStream>));

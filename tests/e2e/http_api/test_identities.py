@@ -70,10 +70,13 @@ def test_rules_for_subjects_groups_and_ranges_apply_on_every_node(nodes):
     expect(nodes, "payroll", 403, token("bob", groups="devs,interns"))
     for unknown in [{"_claim_names": {"groups": "src1"}}, {"groups": ["devs", {"name": "interns"}]}, {"groups": {"interns": {}}}]:
         assert "left the user's groups out" in api(nodes, token("many", **unknown)).refusal(401, "GET", "/topics")
-    for login, names in [(namesake, "the subject CN=billing,O=Other"), (intern, "the groups devs, interns")]:
+    for login, names in [(namesake, "user CN=billing,O=Other has no right"), (intern, "the groups devs, interns")]:
         assert names in api(nodes, login).refusal(403, "GET", "/cluster/status")
-    [notice] = [notice for notice in nodes.json("cluster status")["notices"] if notice["kind"] == "shared_user"]
-    assert "CN=billing,O=Other; CN=billing,O=Shop" in notice["message"]
+    nodes.run("acl add billing write --topic payroll")
+    expect(nodes, "payroll", 200, certificate(nodes, "/CN=billing"))
+    expect(nodes, "payroll", 403, namesake)
+    nodes.run("acl add billing write --topic payroll --deny")
+    expect(nodes, "payroll", 403, billing)
 
     nodes.run("cluster set oidc.groups.claim=resource_access.my.app.roles")
     expect(nodes, "payroll", 200, token("ada", resource_access={"my.app": {"roles": ["devs"]}}))
@@ -86,8 +89,9 @@ def test_only_listed_administrators_have_full_access_under_any_mapping(nodes):
     nodes.run("acl add Users write --topic vault")
     expect(nodes, "vault", 403, wiki, bob)
     nodes.run("cluster set ssl.principal.mapping.rules=LEGACY")
-    expect(nodes, "vault", 200, wiki, bob)
-    assert "CN=admin; CN=admin,OU=Wiki,O=Shop" in nodes.run("cluster status")
+    expect(nodes, "vault", 200, certificate(nodes, "/CN=Users/CN=bob"), certificate(nodes, "/CN=Users/CN=eve"))
+    expect(nodes, "vault", 403, wiki, bob)
+    assert "CN=bob,CN=Users; CN=eve,CN=Users" in nodes.run("cluster status")
     nodes.run("cluster set", "ssl.principal.mapping.rules=RULE:^CN=(.*?),.*$/$1/L", "super.users=User:bob;Group:ops")
     expect(nodes, "vault", 200, bob, token("grace", groups=["ops"]))
     expect(nodes, "vault", 403, wiki)

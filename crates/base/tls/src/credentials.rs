@@ -16,6 +16,7 @@ use tokio_rustls::rustls::{CertificateError, Error as TlsError, RootCertStore};
 use crate::certificate_owner::{CertificateOwner, parse};
 use crate::pem_source::PemSource;
 use crate::secret_file::{ExposedSecret, check_secret_file};
+use crate::subject::Subject;
 
 /// The sources of a node's credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +35,7 @@ pub struct Credentials {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
     owner: CertificateOwner,
+    pub(crate) subject: String,
     expires_at: TimestampMs,
 }
 
@@ -128,7 +130,8 @@ impl Credentials {
                 reason: error.to_string(),
             },
         })?;
-        Ok(Self { roots, chain, key: private, owner, expires_at })
+        let subject = Subject::read(leaf.subject()).name;
+        Ok(Self { roots, chain, key: private, owner, subject, expires_at })
     }
 
     /// Returns the owner named by the certificate.

@@ -123,6 +123,11 @@ impl NodeTls {
         self.current.read().credentials.owner().clone()
     }
 
+    /// Returns the subject of the node's certificate, as in RFC 2253.
+    pub fn subject(&self) -> String {
+        self.current.read().credentials.subject.clone()
+    }
+
     /// Returns the expiry time of the certificate.
     pub fn expires_at(&self) -> TimestampMs {
         self.current.read().credentials.expires_at()

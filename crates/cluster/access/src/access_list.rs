@@ -229,12 +229,18 @@ impl AccessList {
 
     fn rules_anywhere(&self, user: Requester<'_>) -> impl Iterator<Item = &AccessRule> {
         let Requester { name, is_account, aliases } = user;
-        let of_aliases = (0..aliases.0.len()).filter_map(move |index| self.rules.get(&aliases.0[index]));
+        let of_each = move |names: Arc<[RuleUser]>| {
+            (0..names.len()).filter_map(move |index| self.rules.get(&names[index]))
+        };
+        let of_aliases = of_each(aliases.names);
+        let denials = of_each(aliases.denied_names)
+            .flat_map(|rules| rules.iter())
+            .filter(|rule| rule.permission == Permission::Deny);
         let shared =
             self.rules.get(&RuleUser::Everyone).into_iter().chain(of_aliases).flat_map(|rules| rules.iter());
         let own =
             self.naming(name).filter(move |rule| rule.permission == Permission::Deny || !is_principal(name));
-        own.chain(shared.filter(move |rule| !is_account || rule.permission == Permission::Deny))
+        own.chain(denials).chain(shared.filter(move |rule| !is_account || rule.permission == Permission::Deny))
     }
 }
 

@@ -12,6 +12,8 @@ use std::sync::Arc;
 
 use crate::rule::RuleUser;
 
+use crate::subject_mapping::common_names_in;
+
 const USER: &str = "User:";
 pub(crate) const GROUP: &str = "Group:";
 const EVERYONE: &str = "*";
@@ -39,7 +41,12 @@ pub struct Affiliation {
 
 /// All names of a client in rules, except the plain name of its user. Clones are cheap.
 #[derive(Debug, Clone)]
-pub struct Aliases(pub(crate) Arc<[RuleUser]>);
+pub struct Aliases {
+    pub(crate) names: Arc<[RuleUser]>,
+    /// The common names of a subject that is a user of its own. Only their deny rules apply, so that a certificate does
+    /// not gain access by being foreign.
+    pub(crate) denied_names: Arc<[RuleUser]>,
+}
 
 impl Aliases {
     /// Prepares the names once, because each request looks them up.
@@ -47,15 +54,27 @@ impl Aliases {
         let subject = affiliation.subject.as_deref().filter(|subject| *subject != user);
         let users = [user, EVERYONE].into_iter().chain(subject).map(|name| format!("{USER}{name}"));
         let groups = affiliation.groups.iter().map(|group| format!("{GROUP}{group}"));
-        Self(users.chain(subject.map(str::to_owned)).chain(groups).map(RuleUser::Named).collect())
+        let common_names = affiliation
+            .subject
+            .iter()
+            .filter(|subject| *subject == user)
+            .flat_map(|subject| common_names_in(subject));
+        Self {
+            names: users.chain(subject.map(str::to_owned)).chain(groups).map(RuleUser::Named).collect(),
+            denied_names: common_names
+                .flat_map(|name| [format!("{USER}{name}"), name])
+                .map(RuleUser::Named)
+                .collect(),
+        }
     }
 }
 
 impl Requester<'_> {
     /// Returns whether a list of administrators names it. An account never counts, because others can create one.
     pub fn is_among(&self, administrators: &str) -> bool {
-        let is_own =
-            |listed| self.aliases.0.iter().any(|alias| matches!(alias, RuleUser::Named(own) if own == listed));
+        let is_own = |listed| {
+            self.aliases.names.iter().any(|alias| matches!(alias, RuleUser::Named(own) if own == listed))
+        };
         !self.is_account && administrators_in(administrators).any(is_own)
     }
 }

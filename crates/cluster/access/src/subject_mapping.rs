@@ -1,6 +1,15 @@
 //! Maps the subject of a certificate to a user, with the rules of Kafka's `ssl.principal.mapping.rules` and two more.
 //!
-//! Invariant: only the subject `CN=admin` is the user [`ADMIN`], except under the rule of earlier releases.
+//! A company's authority signs the same common name for many departments. A common name therefore names a user only if
+//! the rest of its subject, its **unit**, is empty or that of the node's own certificate:
+//!
+//! | with the node `CN=node1,OU=Ops,O=Shop` | is the user |
+//! | --- | --- |
+//! | `CN=billing` or `CN=billing,OU=Ops,O=Shop` | `billing` |
+//! | `CN=billing,OU=Wiki,O=Shop` | `CN=billing,OU=Wiki,O=Shop` |
+//!
+//! Invariant: only the subject `CN=admin` is the user [`ADMIN`]. Under the rule of earlier releases, so is that common name
+//! in the node's unit.
 
 use std::str::FromStr;
 
@@ -38,15 +47,18 @@ pub struct MappedUser {
 
 impl SubjectMapping {
     /// `common_names` are in the certificate's order. Returns `None` if no rule fits.
-    pub fn user_of(&self, subject: &str, common_names: &[String]) -> Option<MappedUser> {
+    pub fn user_of(&self, subject: &str, common_names: &[String], node_subject: &str) -> Option<MappedUser> {
         if subject == ADMIN_SUBJECT {
             return Some(MappedUser { name: ADMIN.to_owned(), is_common_name: false });
         }
         let (rule, name) = self.0.iter().find_map(|rule| Some((rule, rule.apply(subject, common_names)?)))?;
         // Whoever requests a certificate may choose a common name that reads like the subject of another.
         let is_reserved = name == ADMIN || (matches!(rule, Rule::CommonName) && name.contains('='));
-        let name = if is_reserved && !matches!(rule, Rule::Legacy) { subject.to_owned() } else { name };
         let is_common_name = matches!(rule, Rule::CommonName | Rule::Legacy);
+        let is_foreign =
+            is_common_name && unit(subject).next().is_some() && !unit(subject).eq(unit(node_subject));
+        let keeps_subject = is_foreign || (is_reserved && !matches!(rule, Rule::Legacy));
+        let name = if keeps_subject { subject.to_owned() } else { name };
         (!name.is_empty()).then_some(MappedUser { name, is_common_name })
     }
 }
@@ -108,14 +120,33 @@ impl Rule {
     }
 }
 
-/// Splits at the first slash that has no backslash before it.
+/// Returns the common names in a subject.
+pub(crate) fn common_names_in(subject: &str) -> impl Iterator<Item = String> {
+    let unescaped =
+        |name: &str| name.split(r"\\").map(|part| part.replace('\\', "")).collect::<Vec<_>>().join(r"\");
+    attributes(subject).filter_map(|attribute| attribute.strip_prefix("CN=")).map(unescaped)
+}
+
+fn unit(subject: &str) -> impl Iterator<Item = &str> {
+    attributes(subject).filter(|attribute| !attribute.is_empty() && !attribute.starts_with("CN="))
+}
+
+pub(crate) fn attributes(subject: &str) -> impl Iterator<Item = &str> {
+    subject.split(unescaped_among(&[',', '+']))
+}
+
 fn split_at_slash(text: &str) -> Option<(&str, &str)> {
+    text.split_once(unescaped_among(&['/']))
+}
+
+/// Matches each of the `separators` that has no backslash before it.
+fn unescaped_among(separators: &'static [char]) -> impl FnMut(char) -> bool {
     let mut is_escaped = false;
-    text.split_once(|character| {
-        let is_end = character == '/' && !is_escaped;
+    move |character| {
+        let is_separator = separators.contains(&character) && !is_escaped;
         is_escaped = character == '\\' && !is_escaped;
-        is_end
-    })
+        is_separator
+    }
 }
 
 /// Replaces `$1` to `$9`, and `${name}`. As in Java, a letter after the digit is text.
@@ -146,7 +177,11 @@ mod tests {
     fn user(rules: &str, subject: &str) -> Option<String> {
         let names: Vec<_> =
             subject.rsplit(',').filter_map(|part| part.strip_prefix("CN=")).map(str::to_owned).collect();
-        rules.parse::<SubjectMapping>().unwrap().user_of(subject, &names).map(|user| user.name)
+        rules
+            .parse::<SubjectMapping>()
+            .unwrap()
+            .user_of(subject, &names, "CN=node,DC=shop")
+            .map(|user| user.name)
     }
 
     #[test]
@@ -155,6 +190,10 @@ mod tests {
         for (rules, subject, expected) in [
             ("COMMON_NAME", "CN=bob,CN=Users,DC=shop", Some("bob")),
             ("LEGACY", "CN=bob,CN=Users,DC=shop", Some("Users")),
+            ("COMMON_NAME", "CN=bob", Some("bob")),
+            ("COMMON_NAME", "CN=bob,DC=other", Some("CN=bob,DC=other")),
+            ("COMMON_NAME", "CN=bob,OU=Wiki,DC=shop", Some("CN=bob,OU=Wiki,DC=shop")),
+            ("LEGACY", "CN=bob,DC=other", Some("CN=bob,DC=other")),
             ("COMMON_NAME", "O=Shop", None),
             ("COMMON_NAME,DEFAULT", "O=Shop", Some("O=Shop")),
             (patterns, "CN=Billing,OU=Services,O=Shop", Some("Billing")),
@@ -168,11 +207,11 @@ mod tests {
 
     #[test]
     fn only_the_clusters_own_administrator_is_admin() {
-        for rules in ["COMMON_NAME", "DEFAULT", "RULE:CN=(.*),OU=.*/$1/L"] {
+        for rules in ["COMMON_NAME", "DEFAULT", "LEGACY", "RULE:CN=(.*),OU=.*/$1/L"] {
             assert_eq!(user(rules, "CN=admin").unwrap(), ADMIN);
             assert_eq!(user(rules, "CN=admin,OU=Wiki").unwrap(), "CN=admin,OU=Wiki");
         }
-        assert_eq!(user("LEGACY", "CN=admin,OU=Wiki").unwrap(), ADMIN);
+        assert_eq!(user("LEGACY", "CN=admin,DC=shop").unwrap(), ADMIN);
     }
 
     #[test]

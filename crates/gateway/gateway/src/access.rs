@@ -29,7 +29,7 @@ use highwater_access::{
     groups_in_token,
 };
 use highwater_broker::{Broker, BrokerError};
-use highwater_tls::PeerOwner;
+use highwater_tls::{NodeTls, PeerOwner};
 use highwater_types::dynamic_settings::GROUPS_CLAIM;
 use highwater_types::{ErrorCode, NodeId, TimestampMs, parallelism};
 use http::HeaderValue;
@@ -83,6 +83,8 @@ pub struct Access {
     /// `None` if tokens are not accepted.
     identity_provider: Option<Arc<IdentityProvider>>,
     certified_users: Arc<CertifiedUsers>,
+    /// The node's own certificates, if it has any.
+    tls: Option<NodeTls>,
     quotas: Quotas,
     stats: Arc<LoginStats>,
 }
@@ -113,6 +115,7 @@ impl Access {
             password_checks,
             identity_provider,
             certified_users,
+            tls: None,
             quotas,
             stats: Arc::default(),
         }
@@ -144,10 +147,18 @@ impl Access {
         Arc::clone(&self.stats)
     }
 
+    /// Tells the node's certificates, whose subject says which common names are those of the cluster's users.
+    #[must_use]
+    pub fn with_tls(self, tls: Option<NodeTls>) -> Self {
+        Self { tls, ..self }
+    }
+
     /// Returns the rights that a client gets from its certificate alone.
     pub fn rights_of(&self, owner: &PeerOwner, host: Option<SocketAddr>) -> Rights {
         let rules = || self.broker.cluster().subject_mapping();
-        let user = owner.map_to_user(|subject| self.certified_users.user_of(subject, &rules()));
+        let node_subject = || self.tls.as_ref().map(NodeTls::subject).unwrap_or_default();
+        let user =
+            owner.map_to_user(|subject| self.certified_users.user_of(subject, &node_subject(), &rules()));
         let principal = match (user, owner.subject(), owner.issued_at()) {
             (Some(user), Some(subject), Some(issued_at)) => Principal::CertifiedUser(CertificateLogin {
                 user: user.to_owned(),

@@ -272,6 +272,7 @@ impl StartingNode {
             contacts.forwarding.clone(),
             self.ports.open.clone(),
             &self.config,
+            self.tls.clone(),
             classic_delivery_count,
             self.stopping.clone(),
         );

@@ -28,9 +28,9 @@ struct Mapped {
 }
 
 impl CertifiedUsers {
-    pub(super) fn user_of(&self, subject: &Subject, rules: &str) -> Option<String> {
+    pub(super) fn user_of(&self, subject: &Subject, node_subject: &str, rules: &str) -> Option<String> {
         let mut mapped = self.under(rules);
-        let Some(user) = mapped.mapping.user_of(&subject.name, &subject.common_names) else {
+        let Some(user) = mapped.mapping.user_of(&subject.name, &subject.common_names, node_subject) else {
             tracing::info!(target: AUDIT, subject = subject.name, "no rule of {SUBJECT_MAPPING} fits the certificate");
             return None;
         };

@@ -12,7 +12,7 @@ use highwater_access::{
     ResourceKind,
 };
 use highwater_broker::{AccessRecords, Broker, BrokerError};
-use highwater_types::dynamic_settings::SUPER_USERS;
+use highwater_types::dynamic_settings::{SUBJECT_MAPPING, SUPER_USERS};
 use highwater_types::wording::{escaped, name_list};
 use highwater_types::{ErrorCode, TimestampMs};
 use parking_lot::{Mutex, RwLock};
@@ -295,10 +295,14 @@ impl Rights {
     pub(super) fn denial(&self, kind: ResourceKind, what: &dyn fmt::Display) -> BrokerError {
         let (user, Affiliation { subject, groups }) =
             (self.claimed_user().unwrap_or(ANONYMOUS), self.affiliation());
+        let is_own_user = subject.as_deref() == Some(user) && user.starts_with("CN=");
         // A rule only applies if it spells these as the node does.
         let further_names =
             match subject.filter(|subject| subject != user && subject.strip_prefix("CN=") != Some(user)) {
                 Some(subject) => format!("; its certificate has the subject {subject}"),
+                None if is_own_user => format!(
+                    "; rules for its common name do not allow it anything, unless {SUBJECT_MAPPING} says so"
+                ),
                 None if groups.is_empty() => String::new(),
                 None => {
                     format!("; its token has the groups {}", name_list(&groups, groups.len(), NAMED_GROUPS_MAX))
