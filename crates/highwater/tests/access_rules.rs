@@ -73,3 +73,33 @@ fn a_deleted_user_loses_its_password_and_its_rights_but_no_denial_even_if_it_del
     assert_eq!((list("user"), list("quota")), (vec![], vec![]));
     assert!(matches!(&list("acl")[..], [rule] if rule["deny"] == true), "{:?}", list("acl"));
 }
+
+#[test]
+fn a_name_that_would_match_nothing_is_refused() {
+    let cluster = SecureCluster::start(1);
+    let admin = cluster.file("admin.toml");
+    for name in ["*-secret", "orders ", " orders", "a,b", "a*b*"] {
+        for kind in ["--topic", "--group", "--transactional-id", "--subject"] {
+            assert_refused(
+                &cluster,
+                &admin,
+                &["acl", "add", "ada", "all", kind, name, "--deny"],
+                "would match nothing",
+            );
+        }
+        assert_refused(
+            &cluster,
+            &admin,
+            &["acl", "add", name, "read", "--topic", "orders", "--deny"],
+            "would match nobody",
+        );
+        assert_refused(&cluster, &admin, &["user", "create", name], "would match nobody");
+    }
+    assert_refused(
+        &cluster,
+        &admin,
+        &["acl", "add", "CN=ada, O=Shop", "read", "--topic", "orders"],
+        "the spaces",
+    );
+    cluster.admin(&words("acl add CN=ada,O=Shop read --topic orders-*"));
+}

@@ -107,9 +107,10 @@ def test_only_listed_administrators_have_full_access_under_any_mapping(nodes):
 
 
 def test_names_that_would_fit_nobody_get_a_warning_or_are_refused(nodes):
-    for user in ["User:emailAddress=bob@shop,CN=bob", "CN=bob, O=Shop", "group:interns", "Group:*"]:
+    for user in ["User:emailAddress=bob@shop,CN=bob", "group:interns"]:
         assert "warning" in nodes.attempt("acl add", user, "write", "--topic=misspelled", "--deny").stderr
     for command, argument, reason in [
+        ("acl add --topic=misspelled --deny Group:*", "write", "would match nobody"),
         ("cluster revoke-certificates", "CN=bob, O=Shop", "fits no certificate"),
         ("cluster set", "super.users=User:ada,User:bob", "names no single user"),
         ("cluster set", "oidc.groups.claim=$.groups", "no JSONPath"),

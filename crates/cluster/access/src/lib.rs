@@ -24,6 +24,7 @@ mod scram;
 mod shared_map;
 mod subject_mapping;
 mod token;
+mod unmatchable;
 
 pub use access_list::AccessList;
 pub use account::{Account, AccountLimits, AccountPassword, Role};
@@ -51,3 +52,4 @@ pub const GUEST: &str = "guest";
 
 /// User name for all clients of a node without logins, as in Kafka.
 pub const ANONYMOUS: &str = "ANONYMOUS";
+pub use unmatchable::{why_name_is_unmatchable, why_user_is_unmatchable};

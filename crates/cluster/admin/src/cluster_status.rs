@@ -27,6 +27,9 @@ const REPORT_DEADLINE: Duration = Duration::from_secs(2);
 /// Timeout for fetching the report from a node that seems unreachable.
 const UNREACHABLE_DEADLINE: Duration = Duration::from_millis(500);
 
+/// The status needs only examples. The next ones show once these are mended.
+const UNMATCHABLE_RULES_MAX: usize = 10;
+
 /// A running node answers a ping within this time, unless the link is broken.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
@@ -67,6 +70,8 @@ pub struct ClusterStatus {
     pub joining: Vec<NodeId>,
     /// What the cluster moves by itself.
     pub balancing: Balancing,
+    /// Some of the stored access rules that can never match, each with the reason.
+    pub unmatchable_rules: Vec<String>,
 }
 
 impl ClusterStatus {
@@ -167,6 +172,13 @@ impl Admin {
             awaited: self.cluster.missing_first_voters(image),
             joining: joining_voters(image, &settled_voters),
             balancing: self.balancing(&reports),
+            unmatchable_rules: image
+                .access()
+                .rules
+                .iter()
+                .filter_map(|rule| Some(format!("{rule}: {}", rule.why_unmatchable()?)))
+                .take(UNMATCHABLE_RULES_MAX)
+                .collect(),
             metadata_voters,
             metadata_version: image.version().0,
             answering_node: self.cluster.node(),

@@ -4,6 +4,7 @@ mod quotas;
 
 use highwater_access::{
     ADMIN, AccessRule, AddressRange, Operation, Pattern, Permission, ResourceKind, RuleUser,
+    why_user_is_unmatchable,
 };
 use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::{BrokerError, Carrier, to};
@@ -31,6 +32,8 @@ impl AccessService for Api {
         let session = self.session(&request);
         let grant = session.grant(to::AlterCluster, "SetUser").map_err(status)?;
         let v1::SetUserRequest { name, password } = request.into_inner();
+        // A user that exists may still get a new password.
+        refuse_if(why_user_is_unmatchable(&name).filter(|_| !grant.access().users.contains_key(&name)))?;
         let metadata_version = grant.set_password(&name, password).await.map_err(status)?;
         Ok(Response::new(v1::SetUserResponse { metadata_version }))
     }
@@ -84,6 +87,7 @@ impl AccessService for Api {
         let v1::ChangeAccessRulesRequest { add, remove } = request.into_inner();
         let read = |rules: Vec<v1::AccessRule>| rules.into_iter().map(read_rule).collect::<Result<Vec<_>, _>>();
         let (add, remove) = (read(add).map_err(status)?, read(remove).map_err(status)?);
+        refuse_if(add.iter().find_map(AccessRule::why_unmatchable))?;
         let changed = grant.change_access_rules(add, remove).await;
         let metadata_version = changed.map_err(status)?;
         Ok(Response::new(v1::ChangeAccessRulesResponse { metadata_version }))
@@ -174,6 +178,10 @@ fn revoked_before(user: &str, own: Option<TimestampMs>, now: TimestampMs) -> Res
         }
         own => Ok(own.unwrap_or(now)),
     }
+}
+
+fn refuse_if(reason: Option<String>) -> Result<(), Status> {
+    reason.map_or(Ok(()), |reason| Err(status(BrokerError::invalid_request(reason))))
 }
 
 fn read_rule(rule: v1::AccessRule) -> Result<AccessRule, BrokerError> {

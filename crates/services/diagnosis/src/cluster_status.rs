@@ -66,6 +66,9 @@ pub struct ClusterStatus {
     pub quarantined: PartitionSet,
     pub reassignments: u32,
     pub awaited_node_ids: Vec<u64>,
+    /// Shown only as notices.
+    #[serde(skip)]
+    pub unmatchable_rules: Vec<String>,
     pub joining_node_ids: Vec<u64>,
     /// `None` if the responding node is too old to have a balancer.
     pub balancing: Option<Balancing>,
@@ -102,6 +105,7 @@ impl From<v1::GetClusterStatusResponse> for ClusterStatus {
             quarantined: status.quarantined.into(),
             reassignments: status.reassignments,
             awaited_node_ids: status.awaited_node_ids,
+            unmatchable_rules: status.unmatchable_rules,
             joining_node_ids: status.joining_node_ids,
             backup: status.backup.map(Backup::from),
             balancing: status.balancing.map(Balancing::from),

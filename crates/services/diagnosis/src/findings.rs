@@ -68,6 +68,8 @@ pub enum FindingKind {
     PlainConnections,
     /// Certificates with different subjects have logged in as one user.
     SharedUser,
+    /// A stored access rule can never match.
+    UnmatchableRule,
     NodeMaintenance,
     NodeDraining,
     /// A node is dead or its disk is full, and the cluster no longer relies on it.
@@ -158,6 +160,11 @@ pub(crate) fn notices(status: &ClusterStatus) -> Vec<Finding> {
         found.extend(missing_addresses(node, &status.nodes));
     }
     found.extend(shared_users(&status.nodes));
+    for rule in &status.unmatchable_rules {
+        let message = format!("an access rule has no effect: {}", escaped(rule));
+        let next = "add the rule that was meant, and remove this one with `highwater acl remove`";
+        found.push(cluster_finding(FindingKind::UnmatchableRule, &message, next));
+    }
     found.extend(held_feature_level(&status.nodes));
     found.extend(status.backup.iter().flat_map(Backup::notices));
     if status.reassignments > 0 {

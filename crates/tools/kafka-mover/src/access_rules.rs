@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use highwater_access::{ADMIN, AddressRange, RuleUser};
+use highwater_access::{ADMIN, AddressRange, RuleUser, why_name_is_unmatchable, why_user_is_unmatchable};
 use highwater_client::Admin;
 use highwater_client::v1::{AccessOperation as Operation, AccessRule, ResourceKind};
 use highwater_controller::FeatureLevel;
@@ -206,6 +206,12 @@ impl AccessRules {
             }
             _ if !is_name(&user) || !is_name(name) => {
                 format!("a name has up to {ACCESS_NAME_BYTES_MAX} printable bytes")
+            }
+            // Such a rule has no effect in Kafka either, so even a deny rule is needless.
+            _ if let Some(reason) = why_user_is_unmatchable(&user)
+                .or_else(|| why_name_is_unmatchable(name).filter(|_| name != ALL)) =>
+            {
+                return self.warnings.push(format!("a rule of {principal} for {name} stays, because {reason}"));
             }
             _ if acl.host != ALL && host.is_err() => format!("{} is no address or range", acl.host),
             _ if kind == ResourceKind::Cluster && prefix => "the cluster has no prefixes".to_owned(),

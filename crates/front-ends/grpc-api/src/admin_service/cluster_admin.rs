@@ -34,6 +34,7 @@ pub(crate) fn cluster_status(
         quarantined: Some(problems(status.quarantined)),
         reassignments: count(status.reassignments),
         awaited_node_ids: ids(status.awaited),
+        unmatchable_rules: status.unmatchable_rules,
         joining_node_ids: ids(status.joining),
         backup,
         balancing: Some(v1::Balancing {

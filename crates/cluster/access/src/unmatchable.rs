@@ -1,0 +1,60 @@
+//! Recognizes names in rules that were meant as something else. A deny rule with such a name protects nothing.
+
+use crate::requester::plain_user;
+use crate::subject_mapping::attributes;
+use crate::{AccessRule, Pattern, RuleUser};
+
+impl AccessRule {
+    /// Returns why the rule matches none of the names that its author had in mind, and what to write instead.
+    pub fn why_unmatchable(&self) -> Option<String> {
+        let of_user = match &self.user {
+            RuleUser::Named(user) => why_user_is_unmatchable(user),
+            RuleUser::Everyone => None,
+        };
+        of_user.or_else(|| match &self.pattern {
+            Pattern::Literal(name) | Pattern::Prefix(name) => why_name_is_unmatchable(name),
+            Pattern::Any => None,
+        })
+    }
+}
+
+/// Like [`AccessRule::why_unmatchable`], for the name or the prefix of a resource.
+pub fn why_name_is_unmatchable(name: &str) -> Option<String> {
+    let reason = flaw(name, "a * counts only at the end of a name").or_else(|| list(name))?;
+    Some(format!("the name {name:?} would match nothing: {reason}"))
+}
+
+/// Like [`AccessRule::why_unmatchable`], for the name of a user, a group or a subject.
+pub fn why_user_is_unmatchable(user: &str) -> Option<String> {
+    let name = plain_user(user);
+    let reason = match name {
+        "*" => None,
+        "Group:" => Some("add the name of the group"),
+        // A subject has commas, and that of a server can have a wildcard.
+        _ if name.contains('=') => attributes(name)
+            .any(|part| part.starts_with(' '))
+            .then_some("leave out the spaces after its commas"),
+        _ => flaw(name, "only * alone stands for all users").or_else(|| list(name)),
+    };
+    reason.map(|reason| format!("the user {user:?} would match nobody: {reason}"))
+}
+
+fn flaw(name: &str, of_wildcard: &'static str) -> Option<&'static str> {
+    if name.contains('*') {
+        return Some(of_wildcard);
+    }
+    if name.starts_with('^') || name.contains('?') {
+        return Some("? and regular expressions are not supported");
+    }
+    if name.contains(['\u{200b}', '\u{2060}', '\u{feff}']) {
+        return Some("it has an invisible character, so type it anew");
+    }
+    if ['"', '\''].into_iter().any(|quote| name.starts_with(quote) && name.ends_with(quote)) {
+        return Some("remove the quotes around it");
+    }
+    (name.trim() != name).then_some("remove the spaces around it")
+}
+
+fn list(name: &str) -> Option<&'static str> {
+    name.contains(',').then_some("a comma does not separate names, so give each one by itself")
+}
