@@ -103,3 +103,12 @@ fn a_name_that_would_match_nothing_is_refused() {
     );
     cluster.admin(&words("acl add CN=ada,O=Shop read --topic orders-*"));
 }
+
+#[test]
+fn a_login_that_is_created_over_the_unix_socket_uses_tls() {
+    let cluster = SecureCluster::start(1);
+    let socket = format!("unix:{}", cluster.data(1).join("admin.sock").display());
+    let login = cluster.done(None, &["user", "create", "billing", "--server", &socket]);
+    let authority = std::fs::read_to_string(cluster.file("ca.pem")).unwrap();
+    assert!(login.contains(&format!("ca = '''\n{authority}'''")), "{login}");
+}

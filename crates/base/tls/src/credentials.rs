@@ -36,6 +36,8 @@ pub struct Credentials {
     pub(crate) key: PrivateKeyDer<'static>,
     owner: CertificateOwner,
     pub(crate) subject: String,
+    /// The certificates of `roots`, in PEM format.
+    pub(crate) authorities: String,
     expires_at: TimestampMs,
 }
 
@@ -131,7 +133,15 @@ impl Credentials {
             },
         })?;
         let subject = Subject::read(leaf.subject()).name;
-        Ok(Self { roots, chain, key: private, owner, subject, expires_at })
+        Ok(Self {
+            roots,
+            chain,
+            key: private,
+            owner,
+            subject,
+            authorities: certificates_only(&read(ca, "authority's certificate")?),
+            expires_at,
+        })
     }
 
     /// Returns the owner named by the certificate.
@@ -173,6 +183,13 @@ pub(crate) fn load_roots(source: &PemSource) -> Result<RootCertStore, Credential
         }
         _ => Ok(roots),
     }
+}
+
+/// The file of an authority may also have its private key, which must not be passed on.
+fn certificates_only(pem: &str) -> String {
+    let blocks = pem.split_inclusive("-----END CERTIFICATE-----");
+    let certificates = blocks.filter_map(|block| Some(&block[block.rfind("-----BEGIN CERTIFICATE-----")?..]));
+    certificates.flat_map(|certificate| [certificate, "\n"]).collect()
 }
 
 /// Loads all certificates from a source, which must contain at least one.

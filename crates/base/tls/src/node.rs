@@ -123,6 +123,11 @@ impl NodeTls {
         self.current.read().credentials.owner().clone()
     }
 
+    /// Returns the certificates of the authorities that the node trusts, in PEM format.
+    pub fn authorities(&self) -> String {
+        self.current.read().credentials.authorities.clone()
+    }
+
     /// Returns the subject of the node's certificate, as in RFC 2253.
     pub fn subject(&self) -> String {
         self.current.read().credentials.subject.clone()

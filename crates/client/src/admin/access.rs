@@ -70,8 +70,8 @@ impl Admin {
     /// Also returns an error if the node is older than 0.7.0, and has deleted only the password.
     pub async fn delete_user_with_rights(&self, name: &str) -> Result<u32, ClientError> {
         self.send_user_deletion(name, true).await?.ok_or_else(|| ClientError::Protocol {
-            detail: "the node has deleted only the password; repeat this once all nodes are upgraded"
-                .to_owned(),
+            server: "the node".to_owned(),
+            what: "it has deleted only the password; repeat this once all nodes are upgraded",
         })
     }
 
@@ -85,6 +85,15 @@ impl Admin {
         let response = self.cluster.connections.call_any(call).await?;
         self.cluster.saw_metadata_version(response.metadata_version);
         Ok(response.kept_deny_rules)
+    }
+
+    /// Returns the certificates of the cluster's authorities in PEM format, or an empty text without TLS. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster rejects the request or is unreachable.
+    pub async fn authorities(&self) -> Result<String, ClientError> {
+        let call = |server: Server| async move { server.access().list_users(ListUsersRequest {}).await };
+        Ok(self.cluster.connections.call_any(call).await?.authorities)
     }
 
     /// Revokes all certificates issued to a user so far. If this client logs in with one of the user's certificates,

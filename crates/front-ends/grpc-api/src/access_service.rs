@@ -75,7 +75,7 @@ impl AccessService for Api {
         let mut names: Vec<String> = records.users.keys().chain(records.accounts.keys()).cloned().collect();
         names.sort_unstable();
         names.dedup();
-        Ok(Response::new(v1::ListUsersResponse { names }))
+        Ok(Response::new(v1::ListUsersResponse { names, authorities: self.gateway.access().authorities() }))
     }
 
     async fn change_access_rules(

@@ -153,6 +153,11 @@ impl Access {
         Self { tls, ..self }
     }
 
+    /// Returns the certificates of the cluster's authorities in PEM format, or nothing on a node without TLS.
+    pub fn authorities(&self) -> String {
+        self.tls.as_ref().map(NodeTls::authorities).unwrap_or_default()
+    }
+
     /// Returns the rights that a client gets from its certificate alone.
     pub fn rights_of(&self, owner: &PeerOwner, host: Option<SocketAddr>) -> Rights {
         let rules = || self.broker.cluster().subject_mapping();

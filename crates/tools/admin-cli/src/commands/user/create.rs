@@ -106,12 +106,24 @@ pub(super) async fn run(
         true => nodes.iter().map(|node| node.address.clone()).collect(),
         false => config.servers.clone(),
     };
+    // A login without them would send its password without TLS, also if this command needs none itself.
+    let ca = match profile.map(|profile| profile.ca).filter(|ca| !ca.is_empty()) {
+        Some(ca) => ca,
+        None => admin.authorities().await?,
+    };
+    let has_tls =
+        nodes.iter().flat_map(|node| &node.report).any(|report| report.certificate_valid_for_ms.is_some());
+    if has_tls && ca.is_empty() {
+        return Err(CliError::Options {
+            reason: "this node does not tell its authority; use a profile with `ca`, or another node",
+        });
+    }
     let login = Login {
         user: args.name.clone(),
         password,
         servers,
         kafka_servers: nodes.into_iter().map(|node| node.kafka_address).filter(|at| !at.is_empty()).collect(),
-        ca: profile.map(|profile| profile.ca).unwrap_or_default(),
+        ca,
     };
     let text = login.render(args.format);
     // Save the login before setting the password. Otherwise, if saving failed, nobody would know the new
