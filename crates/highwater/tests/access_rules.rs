@@ -1,5 +1,7 @@
 //! Tests that no command leads around an access rule.
 
+use std::io::Write as _;
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
 use crate::support::node::stderr;
@@ -27,9 +29,15 @@ fn assert_refused(cluster: &SecureCluster, profile: &Path, command: &[&str], rea
     );
 }
 
+fn started() -> SecureCluster {
+    let cluster = SecureCluster::start(1);
+    cluster.admin(&["cluster", "status", "--wait", "healthy", "--timeout", "90s"]);
+    cluster
+}
+
 #[test]
 fn the_cluster_copies_records_only_for_a_user_who_may_read_them() {
-    let cluster = SecureCluster::start(1);
+    let cluster = started();
     let mailer = create_user(&cluster, "mailer", "--read * --write mine");
     for command in [
         "topic create payroll",
@@ -56,7 +64,7 @@ fn the_cluster_copies_records_only_for_a_user_who_may_read_them() {
 
 #[test]
 fn a_deleted_user_loses_its_password_and_its_rights_but_no_denial_even_if_it_deletes_itself() {
-    let cluster = SecureCluster::start(1);
+    let cluster = started();
     let intern = create_user(&cluster, "intern", "--read news");
     for command in [
         "acl add intern alter --cluster",
@@ -76,9 +84,11 @@ fn a_deleted_user_loses_its_password_and_its_rights_but_no_denial_even_if_it_del
 
 #[test]
 fn a_name_that_would_match_nothing_is_refused() {
-    let cluster = SecureCluster::start(1);
+    let cluster = started();
     let admin = cluster.file("admin.toml");
-    for name in ["*-secret", "orders ", " orders", "a,b", "a*b*"] {
+    for name in
+        ["*-secret", "orders ", " orders", "a,b", "a*b*", "orders?", "^orders$", "\"orders\"", "orders\u{200b}"]
+    {
         for kind in ["--topic", "--group", "--transactional-id", "--subject"] {
             assert_refused(
                 &cluster,
@@ -106,9 +116,31 @@ fn a_name_that_would_match_nothing_is_refused() {
 
 #[test]
 fn a_login_that_is_created_over_the_unix_socket_uses_tls() {
-    let cluster = SecureCluster::start(1);
+    let cluster = started();
     let socket = format!("unix:{}", cluster.data(1).join("admin.sock").display());
     let login = cluster.done(None, &["user", "create", "billing", "--server", &socket]);
     let authority = std::fs::read_to_string(cluster.file("ca.pem")).unwrap();
     assert!(login.contains(&format!("ca = '''\n{authority}'''")), "{login}");
+}
+
+#[test]
+fn metrics_need_a_login_behind_a_proxy_on_the_nodes_machine() {
+    let cluster = started();
+    let status = |version: &str, headers: &str| {
+        let mut connection = TcpStream::connect((cluster.host(1), 7402)).unwrap();
+        write!(connection, "GET /metrics HTTP/{version}\r\n{headers}\r\nConnection: close\r\n\r\n").unwrap();
+        std::io::read_to_string(connection).unwrap().split(' ').nth(1).unwrap().to_owned()
+    };
+    for host in ["localhost:7402", "127.0.0.1", "[::1]:7402"] {
+        assert_eq!(status("1.1", &format!("Host: {host}")), "200", "{host}");
+    }
+    for (version, headers) in [
+        ("1.1", "Host: localhost\r\nX-Forwarded-For: 203.0.113.9"),
+        ("1.1", "Host: localhost\r\nForwarded: for=203.0.113.9"),
+        ("1.1", "Host: localhost\r\nCF-Connecting-IP: 203.0.113.9"),
+        ("1.1", "Host: console.example.com"),
+        ("1.0", "Host: 127.0.0.1:7402"),
+    ] {
+        assert_eq!(status(version, headers), "401", "{version} {headers}");
+    }
 }

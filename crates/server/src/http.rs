@@ -3,7 +3,7 @@
 //! All other paths belong to the [`HttpApi`].
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -14,8 +14,9 @@ use highwater_gateway::to;
 use highwater_http_api::{HttpApi, is_management_path, refuse_rebound_browser};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_listener::{ClientConnection, serve_each};
-use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT, WWW_AUTHENTICATE};
-use http::{Method, Request, Response, StatusCode};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT, WWW_AUTHENTICATE};
+use http::uri::Authority;
+use http::{Method, Request, Response, StatusCode, Version};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -222,12 +223,31 @@ async fn serve_connection(connection: ClientConnection, port: Arc<HttpPort>, sto
     }
 }
 
-/// Returns whether a client is allowed to see the metrics and the reason why the node is not ready. Clients on
+/// Returns whether a request comes from a program on this machine. A reverse proxy connects from there too, but adds one
+/// of these headers, passes a foreign host on, or speaks HTTP/1.0, as nginx does by default.
+fn is_from_this_machine(request: &Request<Incoming>, client: &ConnectionInfo) -> bool {
+    let is_loopback = |address: IpAddr| address.to_canonical().is_loopback();
+    let is_forwarding = |name: &str| {
+        name.starts_with("x-forwarded-") || name.ends_with("-ip") || ["forwarded", "via"].contains(&name)
+    };
+    let is_own_host = |host: &HeaderValue| {
+        Authority::try_from(host.as_bytes()).is_ok_and(|authority| {
+            let host = authority.host();
+            host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(is_loopback)
+        })
+    };
+    client.peer.is_none_or(|peer| is_loopback(peer.ip()))
+        && request.version() != Version::HTTP_10
+        && request.headers().get(HOST).is_none_or(is_own_host)
+        && !request.headers().keys().any(|name| is_forwarding(name.as_str()))
+}
+
+/// Returns whether a client is allowed to see the metrics and the reason why the node is not ready. Programs on
 /// this machine are always allowed if they send no credentials. All others need the right to describe the
 /// cluster.
 async fn may_see_all(request: &Request<Incoming>, readiness: &Readiness, client: &ConnectionInfo) -> bool {
     let header = request.headers().get(AUTHORIZATION);
-    if header.is_none() && client.peer.is_none_or(|peer| peer.ip().to_canonical().is_loopback()) {
+    if header.is_none() && is_from_this_machine(request, client) {
         return true;
     }
     let Some(access) = readiness.access.get() else { return false };
