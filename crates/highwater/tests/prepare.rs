@@ -158,3 +158,26 @@ fn a_release_shrinks_and_grows_and_its_secret_has_no_authority_key() {
         "only the returning node needs a new certificate"
     );
 }
+
+#[test]
+fn git_takes_no_private_key_of_a_prepared_cluster() {
+    let checkout = tempfile::tempdir().unwrap();
+    let run = |program: &str, line: &str| {
+        let output =
+            std::process::Command::new(program).args(line.split(' ')).current_dir(&checkout).output().unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    run("git", "init --quiet");
+    std::fs::write(checkout.path().join(".gitignore"), "/own").unwrap();
+    run(crate::support::node::BINARY, "cluster prepare node-1.example.com --out . --authority vault");
+    let added = run("git", "ls-files --others --exclude-standard");
+    assert!(added.lines().any(|path| path == "ca.pem"), "{added}");
+    for path in added.lines() {
+        assert!(
+            !std::fs::read_to_string(checkout.path().join(path)).unwrap().contains("PRIVATE KEY"),
+            "{path}"
+        );
+    }
+    assert!(std::fs::read_to_string(checkout.path().join(".gitignore")).unwrap().starts_with("/own\n"));
+}

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! highwater-secrets/
+//! ├── .gitignore      keeps the private keys out of a checkout's commits
 //! ├── ca.pem          certificate of the cluster's authority
 //! ├── ca.key          its private key, which no node needs; elsewhere with --authority
 //! ├── admin.toml      profile of the administrator
@@ -24,6 +25,9 @@ pub(super) const ADMIN_FILE: &str = "admin.toml";
 const CERTIFICATE_FILE: &str = "ca.pem";
 const KEY_FILE: &str = "ca.key";
 const REMOVED: &str = "removed";
+/// The files with private keys. They are listed one by one, because the folder may also have files of the user.
+const IGNORED: &str =
+    "# Private keys of Highwater\n/ca.key\n/admin.toml\n/node-*.toml\n/node-*.removed\n/secret.yaml\n/*.new\n";
 
 pub(super) struct Folder {
     path: PathBuf,
@@ -147,10 +151,22 @@ pub(super) fn read(path: &Path) -> Result<String, CliError> {
     text.map_err(failed(path))
 }
 
+fn hide_from_git(folder: &Path) -> Result<(), CliError> {
+    let path = folder.join(".gitignore");
+    let known = if path.exists() { read(&path)? } else { String::new() };
+    if IGNORED.lines().all(|line| known.lines().any(|other| other == line)) {
+        return Ok(());
+    }
+    let separator = if known.is_empty() { "" } else { "\n" };
+    let file = fs::OpenOptions::new().create(true).append(true).mode(0o600).open(&path);
+    file.and_then(|mut file| write!(file, "{separator}{IGNORED}")).map_err(failed(&path))
+}
+
 /// Replaces the file atomically, so that it never contains partial text.
 fn write(path: &Path, text: &str) -> Result<(), CliError> {
     let (folder, new) = (path.parent().expect("a file is in a folder"), path.with_extension("new"));
     fs::DirBuilder::new().mode(0o700).recursive(true).create(folder).map_err(failed(folder))?;
+    hide_from_git(folder)?;
     let replace = || {
         let mut file = fs::OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&new)?;
         file.write_all(text.as_bytes())?;
