@@ -37,3 +37,17 @@ fn a_certificate_without_the_new_name_is_refused_before_the_id_is_taken() {
         fs::read_to_string(cluster.log(3)).unwrap().contains(&format!("not valid for {old}"))
     });
 }
+
+#[test]
+fn a_member_that_is_renamed_to_a_host_which_its_certificate_lacks_does_not_start() {
+    let mut cluster = SecureCluster::start(3);
+    cluster.stop_node(3);
+    let (old, new, path) = (cluster.host(3), cluster.host(4), installed(&cluster, 3));
+    fs::write(&path, fs::read_to_string(&path).unwrap().replace(&format!("\"{old}:"), &format!("\"{new}:")))
+        .unwrap();
+    let data = cluster.data(3);
+    let refused =
+        cluster.run(None, &["serve", "--config", path.to_str().unwrap(), "--data-dir", data.to_str().unwrap()]);
+    assert!(stderr(&refused).contains(&format!("not valid for {new}")), "{}", stderr(&refused));
+    assert_eq!(refused.status.code(), Some(2));
+}

@@ -72,16 +72,12 @@ impl Node {
         let mut incoming = node.accept_grpc(environment.grpc, calls, Arc::clone(&contacts.members));
 
         let certificates = node.tls.clone().map(|tls| NodeCertificates::of(&node.config, tls));
+        certificates.as_ref().map_or(Ok(()), NodeCertificates::check_hosts)?;
         let channels = Arc::new(Channels::new(environment.dial, contacts.known.clone()));
         let start = NodeStart {
             config: &node.config,
             addresses: node.addresses,
-            join: ClusterJoin::new(
-                Arc::clone(&contacts.bootstrap),
-                node.readiness.clone(),
-                assignments,
-                certificates,
-            ),
+            join: ClusterJoin::new(Arc::clone(&contacts.bootstrap), node.readiness.clone(), assignments),
             report: node.report.clone(),
             clock: environment.clock,
             random: environment.random,

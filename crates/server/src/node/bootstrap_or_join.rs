@@ -14,7 +14,6 @@ use highwater_broker::KnownNodes;
 use highwater_storage::directory::DirectoryOptions;
 use tokio::sync::{mpsc, oneshot};
 
-use super::certificates::NodeCertificates;
 use super::seed_discovery::SeedDiscovery;
 use crate::bootstrap::{Bootstrap, ClusterAssignment, PendingAssignment, Stage};
 use crate::cluster_client::Channels;
@@ -27,7 +26,6 @@ pub(super) struct ClusterJoin {
     bootstrap: Arc<Bootstrap>,
     readiness: Readiness,
     assignments: mpsc::Receiver<PendingAssignment>,
-    certificates: Option<NodeCertificates>,
 }
 
 /// Options for creating the data directory.
@@ -42,9 +40,8 @@ impl ClusterJoin {
         bootstrap: Arc<Bootstrap>,
         readiness: Readiness,
         assignments: mpsc::Receiver<PendingAssignment>,
-        certificates: Option<NodeCertificates>,
     ) -> Self {
-        Self { bootstrap, readiness, assignments, certificates }
+        Self { bootstrap, readiness, assignments }
     }
 
     /// Returns the state used to respond to `Identify` requests.
@@ -92,7 +89,6 @@ impl ClusterJoin {
         config: &NodeConfig,
         channels: &Channels,
     ) -> Result<NewDirectory, StartError> {
-        self.certificates.as_ref().map_or(Ok(()), NodeCertificates::check_hosts)?;
         self.set_stage(Stage::WithoutCluster);
         tracing::info!("{}", self.bootstrap.unavailable_reason());
         let seed_discovery = SeedDiscovery { config, channels, bootstrap: &self.bootstrap };
