@@ -1,5 +1,6 @@
 //! Tests queues, and their gRPC services.
 
+mod confirmed_messages;
 mod delayed_messages;
 mod idle_consumers;
 mod impatient_clients;

@@ -52,6 +52,8 @@ pub(crate) struct Inner<R> {
     pub(crate) expiry_mark_seen: Mutex<Option<(Instant, Offset)>>,
     /// The high watermark that retention has seen last, and when it first saw it.
     pub(crate) seen_end: Mutex<Option<SeenEnd>>,
+    /// If a queue has its messages here: the first one that may be unfinished.
+    pub(crate) queue_floor: Mutex<Option<Offset>>,
     /// Boxed, so that other partitions stay small.
     pub(crate) keyed: OnceLock<Box<Keyed>>,
 }
@@ -106,6 +108,7 @@ impl<R: Replica> Partition<R> {
                 in_flight_bytes: Arc::new(Semaphore::new(PARTITION_IN_FLIGHT_BYTES_MAX)),
                 expiry_mark_seen: Mutex::new(None),
                 seen_end: Mutex::new(None),
+                queue_floor: Mutex::new(None),
                 keyed: OnceLock::new(),
             }),
         }

@@ -1,7 +1,8 @@
 //! Decides which old records to delete, based on `retention.ms` and `retention.bytes`.
 //!
 //! A record expires when both its timestamp and its [arrival](crate::record_ages) are older than `retention.ms`. The
-//! leader moves the log start past it. Each replica then deletes the segments that are wholly below the log start.
+//! leader moves the log start past it, but never past an unfinished message of a queue.
+//! Each replica then deletes the segments that are wholly below the log start.
 
 use highwater_storage::Watermarks;
 use highwater_storage::segment::SegmentInfo;
@@ -83,7 +84,9 @@ impl<R: Replica> Partition<R> {
             by_time = retention_ms
                 .and_then(|ms| expired_before(&files, &ages, TimestampMs(now.0.saturating_sub(ms))));
         }
-        let expired = retained_from(&files, watermarks, by_time, retention_bytes);
+        let floor = *self.inner.queue_floor.lock();
+        let expired = retained_from(&files, watermarks, by_time, retention_bytes)
+            .map(|(end, reason)| (end.min(floor.unwrap_or(end)), reason));
         let held_back = |end: &Offset| uploaded_end.is_some_and(|uploaded| uploaded < *end);
         *self.inner.applied.archive.expired_end.lock() = expired.map(|(end, _)| end).filter(held_back);
         let due = expired
@@ -93,6 +96,17 @@ impl<R: Replica> Partition<R> {
             replica.announce_start(offset);
         }
         Ok(RetentionPass { rolled, due, marks })
+    }
+
+    /// Says whether a queue has its messages here. Retention then deletes only what [`Partition::note_finished`] allows.
+    pub fn set_queue(&self, is_queue: bool) {
+        let mut floor = self.inner.queue_floor.lock();
+        *floor = is_queue.then(|| floor.unwrap_or(Offset::ZERO));
+    }
+
+    /// Notes that the queue has finished all messages below `floor`.
+    pub fn note_finished(&self, floor: Offset) {
+        *self.inner.queue_floor.lock() = Some(floor);
     }
 
     /// Commits the marks of a [`RetentionPass`], if this node still leads in the term in which it made them.

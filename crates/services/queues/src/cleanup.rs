@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt as _, StreamExt as _};
-use highwater_broker::{Broker, BrokerError, QueueOnTopic};
+use highwater_broker::{Broker, BrokerError, QueueOnTopic, TopicRef};
 use highwater_consumer_groups::share::{PartitionLog, ShareBacklog};
 use highwater_gateway::calls::delete_records::delete_records;
 use highwater_gateway::forward::Origin;
@@ -139,7 +139,12 @@ async fn look(
 ) -> Result<Seen, BrokerError> {
     let topic = QueueTopic::from(queue.clone());
     let (log, backlog) = calls.measure(&topic, None).await?;
-    // A topic that was not created for the queue keeps its records, because other applications may need them.
+    if let Some(floor) = backlog.floor {
+        let named = TopicRef { name: topic.name.to_string(), id: Some(topic.id) };
+        broker.partitions().note_finished(&named, floor);
+    }
+    // A topic that was not created for the queue keeps its records for its retention, because other applications may
+    // need them.
     let has_shrunk = match backlog.floor.filter(|_| queue.queue.owns_topic) {
         Some(floor) => delete_finished(calls, &topic, log, floor).await?,
         None => false,

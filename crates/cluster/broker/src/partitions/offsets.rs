@@ -53,6 +53,13 @@ impl Partitions {
         self.route(topic, index).ok().map(|route| route.partition.log_start())
     }
 
+    /// Lets retention on this node delete the messages of a queue below `floor`, which are finished.
+    pub fn note_finished(&self, topic: &TopicRef, floor: Offset) {
+        if let Ok(route) = self.route(topic, PartitionIndex(0)) {
+            route.partition.note_finished(floor);
+        }
+    }
+
     /// Returns the last stable offset of a partition according to this node's replica, like [`Partitions::log_start`].
     pub fn last_stable_offset(&self, topic: &TopicRef, index: PartitionIndex) -> Option<Offset> {
         self.route(topic, index).ok().map(|route| route.partition.last_stable_offset().offset())

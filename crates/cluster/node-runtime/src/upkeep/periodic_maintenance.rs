@@ -103,6 +103,7 @@ impl Maintenance {
             let is_on =
                 |node: &NodeId| image.partition(partition.id()).is_some_and(|record| record.is_held_by(*node));
             let awaits_uploads = can_await_uploads && !full_disks.iter().any(is_on);
+            partition.set_queue(self.is_queue(partition.id()));
             let pass = match awaits_uploads {
                 _ if may_wait_for_settings && !has_current_settings(&self.cluster, &partition) => None,
                 true if is_point_due => None,
@@ -135,6 +136,11 @@ impl Maintenance {
         remove_deleted_topics(&self.cluster, &self.replicas, self.expiry_time(), &mut self.erasure).await;
         self.removal.remove_moved_replicas(&mut self.erasure).await;
         self.erasure.erase_if_due().await;
+    }
+
+    /// A stream has no unfinished messages, because retention is its only way to lose some.
+    fn is_queue(&self, id: PartitionId) -> bool {
+        self.cluster.image().hosts().queue_of_topic(id.topic).is_some_and(|queue| !queue.is_stream())
     }
 
     fn check_retention(&self, partition: &Partition, uploaded_end: Option<Offset>) -> Option<RetentionPass> {

@@ -1,0 +1,83 @@
+//! Tests that a confirmed message stays until a worker finishes it, or a limit that the user has asked for drops it.
+
+use std::time::Duration;
+
+use highwater_harness::eventually;
+use highwater_proto::v1;
+use highwater_proto::v1::work_service_client::WorkServiceClient;
+use tokio::time::sleep;
+
+use crate::support::bounds;
+use crate::support::simulated::Simulated;
+use crate::support::work_queues::Queues;
+
+const JOBS: &str = "jobs";
+
+struct Scene {
+    node: Simulated,
+    queues: Queues,
+}
+
+impl Scene {
+    async fn new() -> Self {
+        let node = Simulated::with_running_clock(|config| config).await;
+        Self { queues: Queues::new(node.channel()), node }
+    }
+
+    async fn create(&mut self, settings: v1::CreateQueueRequest) {
+        self.queues
+            .create_queue(v1::CreateQueueRequest { name: JOBS.to_owned(), ..settings })
+            .await
+            .expect("created");
+    }
+
+    async fn put(&mut self, body: &'static str, delay_ms: u64) -> Result<(), tonic::Status> {
+        let messages = vec![v1::NewQueueMessage { body: body.into(), ..Default::default() }];
+        let request =
+            v1::PutMessagesRequest { queue: JOBS.to_owned(), messages, delay_ms, ..Default::default() };
+        self.queues.put_messages(request).await.map(drop)
+    }
+
+    /// Takes a message, and settles it. Waits for up to a minute.
+    async fn work(&self, queue: &str, outcome: v1::Outcome) -> Option<String> {
+        let mut worker = WorkServiceClient::new(self.node.channel());
+        let take = v1::TakeRequest { queue: queue.to_owned(), wait_ms: Some(60_000), ..Default::default() };
+        let message = worker.take(take).await.expect("taken").into_inner().messages.pop()?;
+        let settle = v1::SettleRequest {
+            queue: queue.to_owned(),
+            receipts: vec![message.receipt],
+            outcome: outcome.into(),
+            ..Default::default()
+        };
+        worker.settle(settle).await.expect("settled");
+        Some(String::from_utf8(message.body.to_vec()).expect("text"))
+    }
+
+    async fn finish(&self, queue: &str) -> Option<String> {
+        self.work(queue, v1::Outcome::Finish).await
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn retention_deletes_only_finished_messages() {
+    for is_adopted in [true, false] {
+        let mut scene = Scene::new().await;
+        if is_adopted {
+            scene.node.create(JOBS, 1).await;
+        }
+        scene.create(Default::default()).await;
+        let set = [("retention.ms", "1000"), ("retention.bytes", "1")]
+            .map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let alter =
+            v1::AlterTopicConfigsRequest { topic: JOBS.to_owned(), set: set.into(), ..Default::default() };
+        scene.node.admin().alter_topic_configs(alter).await.expect("altered");
+        for body in ["first", "second"] {
+            scene.put(body, 0).await.expect("confirmed");
+        }
+        sleep(Duration::from_secs(90)).await;
+        assert_eq!(scene.finish(JOBS).await.as_deref(), Some("first"));
+        sleep(Duration::from_secs(150)).await;
+        eventually("it is deleted", async || bounds(&mut scene.node.log(), JOBS, 0).await == Ok((1, 2))).await;
+        assert_eq!(scene.finish(JOBS).await.as_deref(), Some("second"));
+    }
+}
