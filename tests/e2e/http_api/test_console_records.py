@@ -2,9 +2,11 @@
 
 import csv
 import io
+import json
 import re
 import socket
 import struct
+import time
 from urllib.parse import quote
 
 import pika
@@ -88,6 +90,37 @@ def test_contents_stay_text_and_exact_on_the_page_and_in_exports(console, node, 
     api.post("/topics", name="imported", partitions=3)
     node.run("produce", "imported", "--format=json", input=console.download("Export JSON"))
     assert api.get("/topics/imported/records")["records"] == api.get(f"{topic}/records")["records"]
+
+
+def test_exports_have_each_partition_in_offset_order_whatever_the_page_shows(console, api):
+    api.post("/topics", name="history", partitions=2, configs={"keyed": "true"})
+    # Neither the times nor the offsets as text have the order of the log.
+    for number in range(12):
+        api.write("/topics/history", [f"{number}"], key="order", timestamp_ms=int(time.time() - 60 * number) * 1000)
+    api.post("/topics/history/records", records=[{"key": f"other {number}", "value": "other"} for number in range(10)])
+    stored = api.get("/topics/history/records")["records"]
+    everything = sorted((record["partition"], int(record["offset"])) for record in stored)
+    history = sorted((record["partition"], int(record["offset"])) for record in stored if record["key"] == "order")
+    second = [place for place in everything if place[0] == 1]
+    assert 1 < len(second) < len(everything)
+    for query, expected in [("by=key&search=order", history), ("partitions=1", second), ("", everything)]:
+        console.open(f"/topics/history/records?{query}").shows(f"{len(expected)} records, the newest first")
+        shown = console.entries.all_text_contents()
+        lines = map(json.loads, console.download("Export JSON").splitlines())
+        rows = csv.DictReader(io.StringIO(console.download("Export CSV").removeprefix("\ufeff")))
+        for records in lines, rows:
+            assert [(int(record["partition"]), int(record["offset"])) for record in records] == expected, query
+        assert console.entries.all_text_contents() == shown
+
+
+def test_exported_json_has_no_control_character_that_steers_a_terminal(console, api, topic):
+    text = "".join(map(chr, [0x1B, *range(0x7E, 0xA1)]))
+    api.write(topic, [text], key=text, headers=[{"key": text, "value": text}])
+    console.open(f"{topic}/records").shows("1 record")
+    exported = console.download("Export JSON")
+    assert not re.search("[\x1b\x7f-\x9f]", exported)
+    record = json.loads(exported)
+    assert (record["key"], record["value"], record["headers"]) == (text, text, [{"key": text, "value": text}])
 
 
 def test_local_times_are_shown_and_typed_and_a_link_keeps_their_zone(browser, node, api, topic):

@@ -12,7 +12,7 @@ export function download(name, parts) {
 
 /** Exact, and readable by `highwater produce --format json`. @param {Api.HttpRecord[]} records */
 export function jsonLines(records) {
-  return records.map(({ partition, offset, timestamp_ms, ...rest }) => {
+  return inLogOrder(records).map(({ partition, offset, timestamp_ms, ...rest }) => {
     const json = jsonLine({ ...rest, key_decoded: undefined, value_decoded: undefined });
     // These are digits, which a detour through a JavaScript number could round.
     return `{"partition":${partition},"offset":${offset},"timestamp":${timestamp_ms ?? null},${json.slice(1)}\n`;
@@ -21,11 +21,11 @@ export function jsonLines(records) {
 
 /** One record for `highwater produce --format json`. @param {Api.HttpRecord} record */
 export const jsonLine = ({ headers, ...rest }) =>
-  JSON.stringify({ ...withValue(rest), headers: headers.map(withValue) });
+  escapeControls(JSON.stringify({ ...withValue(rest), headers: headers.map(withValue) }));
 
 /** For spreadsheets, which recognize UTF-8 by its byte order mark. @param {Api.HttpRecord[]} records */
 export function csv(records) {
-  const rows = records.map((record) => {
+  const rows = inLogOrder(records).map((record) => {
     const { partition, offset, timestamp_ms, headers } = record;
     const [key, keyBytes] = columns(record.key, record.key_base64, record.key_decoded);
     const [value, valueBytes] = columns(record.value, record.value_base64, record.value_decoded);
@@ -34,6 +34,15 @@ export function csv(records) {
   const titles = "\ufeffpartition,offset,time,key,value,headers,key_base64,value_base64\r\n";
   return [titles, ...rows.map((row) => `${row.map(cell).join()}\r\n`)];
 }
+
+/** A file is replayed from its first line, whatever order the page shows. @param {Api.HttpRecord[]} records */
+const inLogOrder = (records) =>
+  records.toSorted((a, b) =>
+    (a.partition ?? 0) - (b.partition ?? 0) || Number(BigInt(a.offset ?? 0) - BigInt(b.offset ?? 0)));
+
+/** `JSON.stringify` leaves these control characters, which can steer a terminal. @param {string} json */
+const escapeControls = (json) =>
+  json.replace(/[\x7f-\x9f]/g, (control) => `\\u00${control.charCodeAt(0).toString(16)}`);
 
 /**
  * Returns a key or a value as text and in base64. A decoded one has both.
