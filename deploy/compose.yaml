@@ -1,10 +1,10 @@
-# Runs a cluster of three nodes with TLS on one machine, to try it out. Run this in the root of the
-# repository:
+# Runs a cluster of three nodes with TLS on one machine, to try it out. It needs Docker 26 or later. Run this in the
+# root of the repository:
 #
 #   docker compose -f deploy/compose.yaml up --build --detach
 #   docker compose -f deploy/compose.yaml exec node-1 highwater cluster status --wait healthy
 #
-# In the containers, the command line logs in as the user admin, who may do everything:
+# In the containers, the command line uses the node's Unix socket, and may do everything:
 #
 #   docker compose -f deploy/compose.yaml exec node-1 highwater topic create first
 #   echo 'hello, log' | docker compose -f deploy/compose.yaml exec -T node-1 highwater produce first
@@ -35,9 +35,15 @@ x-node: &node
   # Before a node stops, it takes a last checkpoint.
   stop_grace_period: 2m
   environment:
-    HIGHWATER_PROFILE: /etc/highwater/secrets/admin.toml
+    HIGHWATER_PROFILE: /etc/highwater/profile.toml
   depends_on:
     prepare: {condition: service_completed_successfully}
+
+# A node mounts single files, because the volume also has the keys of the other nodes and of the administrator.
+x-mounts:
+  - &secret {type: volume, source: secrets, read_only: true}
+  - &authority-certificate {<<: *secret, target: /etc/highwater/secrets/ca.pem, volume: {subpath: secrets/ca.pem, nocopy: true}}
+  - &profile ./compose.profile.toml:/etc/highwater/profile.toml:ro,z
 
 services:
   # Creates the certificates on the first run, and keeps them on later runs.
@@ -55,17 +61,29 @@ services:
   node-1:
     <<: *node
     ports: ["127.0.0.1:17400:7400", "127.0.0.1:17402:7402", "127.0.0.1:17403:9094", "127.0.0.1:17404:5672"]
-    volumes: ["data-1:/var/lib/highwater", "secrets:/etc/highwater:ro"]
+    volumes:
+      - data-1:/var/lib/highwater
+      - {<<: *secret, target: /etc/highwater/secrets/node-1.toml, volume: {subpath: secrets/node-1.toml, nocopy: true}}
+      - *authority-certificate
+      - *profile
     command: [serve, --config, /etc/highwater/secrets/node-1.toml]
   node-2:
     <<: *node
     ports: ["127.0.0.1:17410:7400", "127.0.0.1:17412:7402", "127.0.0.1:17413:9094", "127.0.0.1:17414:5672"]
-    volumes: ["data-2:/var/lib/highwater", "secrets:/etc/highwater:ro"]
+    volumes:
+      - data-2:/var/lib/highwater
+      - {<<: *secret, target: /etc/highwater/secrets/node-2.toml, volume: {subpath: secrets/node-2.toml, nocopy: true}}
+      - *authority-certificate
+      - *profile
     command: [serve, --config, /etc/highwater/secrets/node-2.toml]
   node-3:
     <<: *node
     ports: ["127.0.0.1:17420:7400", "127.0.0.1:17422:7402", "127.0.0.1:17423:9094", "127.0.0.1:17424:5672"]
-    volumes: ["data-3:/var/lib/highwater", "secrets:/etc/highwater:ro"]
+    volumes:
+      - data-3:/var/lib/highwater
+      - {<<: *secret, target: /etc/highwater/secrets/node-3.toml, volume: {subpath: secrets/node-3.toml, nocopy: true}}
+      - *authority-certificate
+      - *profile
     command: [serve, --config, /etc/highwater/secrets/node-3.toml]
 
 volumes:

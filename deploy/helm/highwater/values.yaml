@@ -5,6 +5,9 @@
 image: highwater
 # Image tag, in quotes. If empty, the chart's appVersion is used.
 tag: ""
+# Image with sh, cat, cmp, mv, sed and sleep, which copies each node's own file out of the secret. It can read the whole
+# secret, so name a mirror or a digest that you trust. If empty: docker.io/library/busybox:1.37.0.
+copierImage: ""
 # Names of the secrets for a registry that requires a login.
 imagePullSecrets: []
 

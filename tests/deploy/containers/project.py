@@ -79,14 +79,17 @@ class Project:
             self.containers.popitem()[1].stop(signal.SIGKILL)
         self.network.close()
 
+    def _source(self, mount: dict[str, Any]) -> Path:
+        if mount["type"] == "bind":
+            return Path(mount["source"]).resolve(strict=True)
+        volume = self.volume(mount["source"], mount["target"])
+        return Path(volume, mount.get("volume", {}).get("subpath", "")).resolve(strict=True)
+
     def _start_service(self, name: str, service: dict[str, Any]) -> Container:
         given = {key for key, value in service.items() if value not in [None, {"default": None}]}
         if unknown := given - IMITATED_KEYS - IGNORED_KEYS:
             raise Failure(f"the tests cannot imitate {unknown} in the service {name}")
-        mounts = [
-            Mount(self.volume(each["source"], each["target"]), each["target"], each.get("read_only", False))
-            for each in service.get("volumes", [])
-        ]
+        mounts = [Mount(self._source(each), each["target"], each.get("read_only", False)) for each in service.get("volumes", [])]
         container = self.start(name, command=service.get("command") or (), environment=service.get("environment", {}), mounts=mounts)
         for port in service.get("ports", []):
             container.endpoint.publish(port["target"], port.get("host_ip", "0.0.0.0"), int(port["published"]))

@@ -20,6 +20,8 @@ SIBLING_PORTS = {"grpc": 7400, "console": 7402, "kafka": 9092, "amqp": 5672}
 HOST_PORTS = {"grpc": 17400, "console": 17402, "kafka": 17403, "amqp": 17404}
 # Version 0.4.0, whose compose file keeps ca.key in the nodes' volume.
 RELEASED_COMMIT = "28f6119a"
+# Spares reading the journal.
+KEY_FILE_BYTES_MAX = 1 << 16
 
 
 @pytest.fixture(scope="class")
@@ -44,13 +46,11 @@ def tls_of(login: Path) -> ssl.SSLContext:
     return ssl.create_default_context(cadata=tomllib.loads(login.read_text())["ca"])
 
 
-def assert_no_node_has_the_key(project: Project, key: str) -> None:
-    secret_line = key.splitlines()[1]
-    for container in project.containers.values():
-        seen = {path for folder in ["etc", "var"] for path in (container.process / "root" / folder).rglob("*") if path.is_file()}
-        assert "ca.pem" in {path.name for path in seen}
-        assert not [path for path in seen if path.name == "ca.key"]
-        assert not [path for path in seen if "secrets" in path.parts and secret_line in path.read_text()]
+def assert_each_node_has_only_its_own_key(project: Project) -> None:
+    for name, container in project.containers.items():
+        seen = [path for folder in ["etc", "var"] for path in (container.process / "root" / folder).rglob("*") if path.is_file()]
+        small = [path for path in seen if path.stat().st_size < KEY_FILE_BYTES_MAX]
+        assert [path.name for path in small if b"PRIVATE KEY" in path.read_bytes()] == [f"{name}.toml"]
 
 
 class TestNewCluster:
@@ -86,8 +86,8 @@ class TestNewCluster:
         with urllib.request.urlopen(request, context=tls_of(login), timeout=60) as response:
             assert "Set-Cookie" in response.headers
 
-    def test_no_node_has_the_key_of_the_authority(self, project: Project, node: Container) -> None:
-        assert_no_node_has_the_key(project, (project.folder / "volume-authority/ca.key").read_text())
+    def test_no_node_has_the_key_of_another_node_the_administrator_or_the_authority(self, project: Project, node: Container) -> None:
+        assert_each_node_has_only_its_own_key(project)
 
     def test_logins_and_records_outlast_down_and_up(self, project: Project, node: Container, login: Path) -> None:
         node.exec("highwater", "produce", "orders", stdin="before the restart")
@@ -113,5 +113,5 @@ def test_the_key_leaves_the_volume_of_the_released_file(project: Project) -> Non
 
     project.up(FILE)
     assert (project.folder / "volume-authority/ca.key").read_text() == key
-    assert_no_node_has_the_key(project, key)
+    assert_each_node_has_only_its_own_key(project)
     assert project.containers["node-1"].exec("highwater", "consume", "first", "--from", "earliest", "--until-end") == "hello, log\n"

@@ -42,6 +42,10 @@ tolerations: {{- toYaml . | nindent 2 }}
 
 {{- define "highwater.container" -}}
 image: "{{ .Values.image }}:{{ include "highwater.tag" . }}"
+{{ include "highwater.restricted" . }}
+{{- end }}
+
+{{- define "highwater.restricted" -}}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false

@@ -30,7 +30,12 @@ spec:
           env:
             - {name: HIGHWATER_PROFILE, value: /etc/highwater/admin.toml}
           volumeMounts:
-            - {name: nodes, mountPath: /etc/highwater, readOnly: true}
+            - {name: profile, mountPath: /etc/highwater, readOnly: true}
+        # An image that cannot be pulled would otherwise show only after a node has stopped, and keep that node down.
+        - name: copier-image
+          {{- include "highwater.copierContainer" . | nindent 10 }}
+          command: [/bin/sh, -c]
+          args: [exit 0]
         {{- if .Values.settings }}
         # A wrong setting would otherwise show only after a node has stopped, and keep that node down.
         - name: settings
@@ -48,10 +53,20 @@ spec:
             - {name: nodes, mountPath: /etc/highwater, readOnly: true}
         {{- end }}
       volumes:
+        - name: profile
+          secret:
+            secretName: {{ .Values.secret | quote }}
+            defaultMode: 0440
+            items:
+              - {key: admin.toml, path: admin.toml}
+        {{- if .Values.settings }}
         - name: nodes
           secret:
             secretName: {{ .Values.secret | quote }}
             defaultMode: 0440
+            items:
+              - {key: node-1.toml, path: node-1.toml}
+        {{- end }}
 {{- end }}
 {{- /* With 0 nodes, the whole cluster stops on purpose, and keeps its members. */}}
 {{- if and (int .Values.nodes) (not .Values.skipUpgradeCheck) (not (include "highwater.isOldImage" .)) }}

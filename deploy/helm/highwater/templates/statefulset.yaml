@@ -18,9 +18,9 @@ spec:
   template:
     metadata:
       labels: {{- include "highwater.labels" . | nindent 8 }}
-      {{- with .Values.podAnnotations }}
-      annotations: {{- include "highwater.strings" . | nindent 8 }}
-      {{- end }}
+      annotations:
+        kubectl.kubernetes.io/default-container: highwater
+        {{- include "highwater.strings" .Values.podAnnotations | nindent 8 }}
     spec:
       {{- include "highwater.pod" . | nindent 6 }}
       {{- include "highwater.placement" . | nindent 6 }}
@@ -29,6 +29,9 @@ spec:
       {{- end }}
       # Before a node stops, it takes a last checkpoint.
       terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 120 }}
+      initContainers:
+        - name: copy
+          {{- include "highwater.copier" (list . "once") | nindent 10 }}
       containers:
         - name: highwater
           {{- include "highwater.container" . | nindent 10 }}
@@ -45,7 +48,7 @@ spec:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
             # For the command line in this container.
             - name: HIGHWATER_PROFILE
-              value: /etc/highwater/admin.toml
+              value: /etc/highwater/profile.toml
             {{- include "highwater.settings" . | nindent 12 }}
           ports:
             - {name: grpc, containerPort: 7400}
@@ -82,9 +85,14 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/highwater}
-            # Mount the whole folder, not single files, so that renewed certificates reach the running node.
-            - {name: nodes, mountPath: /etc/highwater, readOnly: true}
+            - {name: own-files, mountPath: /etc/highwater, readOnly: true}
+        # Brings renewed certificates to the running node. An init container can keep running only from Kubernetes 1.29 on.
+        - name: copier
+          {{- include "highwater.copier" (list . "watch") | nindent 10 }}
       volumes:
+        # In memory, so that the key never reaches the machine's disk.
+        - name: own-files
+          emptyDir: {medium: Memory, sizeLimit: 4Mi}
         - name: nodes
           secret:
             secretName: {{ .Values.secret | quote }}

@@ -51,6 +51,7 @@ def play(names: list[str], folder: Path, binary: Path, released_binary: Path) ->
     os.environ["PATH"] = f"{new.parent}:{os.environ['PATH']}"
     version = (CHART / "Chart.yaml").read_text().split("appVersion: ")[1].split()[0]
     images = {f"{install.IMAGE}:{version}": new, f"{install.IMAGE}:{upgrade.next_tag()}": new, released.IMAGE: old}
+    images[install.COPIER_IMAGE] = Path(shutil.which("busybox") or "busybox")
     cluster = Cluster(folder, images)
     release = Release(cluster, folder / "user")
     if not set(names) <= NEED_NO_INSTALL:

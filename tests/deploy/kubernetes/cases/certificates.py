@@ -1,4 +1,4 @@
-"""New certificates reach running nodes through the links of the secret's volume."""
+"""New certificates reach running nodes through the links of the secret's volume, and the copier."""
 
 import ssl
 import tomllib
@@ -16,6 +16,7 @@ def renewal_restarts_no_node(release: Release) -> None:
     until("all nodes serve their new certificates", lambda: _served() == _written())
     release.wait_until_healthy()
     expect_equal(release.processes(), before, "the nodes")
+    release.expect_only_own_keys()
 
 
 def _served() -> list[bytes]:

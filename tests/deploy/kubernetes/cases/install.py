@@ -11,6 +11,7 @@ from runner.release import Release
 from stand_in.cluster import ZONES
 
 IMAGE = "registry.example.com/highwater"
+COPIER_IMAGE = "docker.io/library/busybox:1.37.0"
 # The chart's 30 seconds would add a minute and a half to each restart of the cluster.
 SHORT_PAUSES = "merge:\n  statefulSet: {spec: {minReadySeconds: 2}}\n"
 UNINSTALL_SECONDS_MAX = 60
@@ -45,6 +46,7 @@ def founder_that_starts_last_leaves_no_topic_with_one_replica(release: Release) 
     files = release.get("secret", "highwater-nodes")["data"]
     authority_key = Path("highwater-secrets/ca.key").read_text().splitlines()[2].encode()
     expect(not any(authority_key in base64.b64decode(text) for text in files.values()), "the secret contains ca.key")
+    release.expect_only_own_keys()
 
     readme.follow("Connect")
     for name in ("highwater-client", "highwater-client.default.svc", "highwater.default.svc.cluster.local"):

@@ -4,6 +4,7 @@ import json
 import re
 import shutil
 import time
+import tomllib
 from pathlib import Path
 
 from runner import checkout, readme
@@ -60,6 +61,8 @@ def play(folder: Path) -> None:
     for example in examples:
         output("helm", "template", "shop", CHART, "--values", "-", stdin=example)
     _released_values_keep_their_meaning(folder)
+    _containers_mount_only_the_keys_they_need()
+    _copy_takes_one_file_and_the_authority(folder)
     _old_images_get_no_new_commands()
     _no_selector_takes_a_job_for_a_node()
     _settings_become_variables()
@@ -87,10 +90,53 @@ def _released_values_keep_their_meaning(folder: Path) -> None:
         old_spec, new_spec = (objects["StatefulSet/shop"]["spec"] for objects in (old, new))
         old_spec["volumeClaimTemplates"][0] |= {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
         expect_equal(new_spec | {"template": None}, old_spec | {"template": None}, "the StatefulSet's immutable fields")
-        for field in _pod(old).keys() - {"containers", "topologySpreadConstraints"}:
+        for field in _pod(old).keys() - {"containers", "topologySpreadConstraints", "volumes"}:
             expect_equal(_pod(new)[field], _pod(old)[field], field)
+        expect(all(volume in _pod(new)["volumes"] for volume in _pod(old)["volumes"]), "a volume has changed")
         for field in ("resources", "envFrom", "args"):
             expect_equal(_pod(new)["containers"][0].get(field), _pod(old)["containers"][0].get(field), field)
+
+
+def _containers_mount_only_the_keys_they_need() -> None:
+    objects, mounted = _render(ALL_OBJECTS), {}
+    for name in ("StatefulSet/shop", "Job/shop-check", "Job/shop-apply"):
+        pod = objects[name]["spec"]["template"]["spec"]
+        expect(not pod.get("shareProcessNamespace"), f"the containers of {name} see each other's files in /proc")
+        secrets = {volume["name"]: volume["secret"] for volume in pod["volumes"] if "secret" in volume}
+        for container in pod.get("initContainers", []) + pod["containers"]:
+            for mount in container.get("volumeMounts", []):
+                if secret := secrets.get(mount["name"]):
+                    mounted[container["name"]] = [item["key"] for item in secret.get("items", [])] or "all"
+    expect("highwater" not in mounted, "the node's container mounts the secret")
+    admin = ["admin.toml"]
+    expect_equal(
+        mounted,
+        {"copy": "all", "copier": "all", "check": admin, "settings": ["node-1.toml"], "wait": admin, "apply": admin},
+        "files of the secret, by container",
+    )
+    expect_equal(_pod(_render({"nodes": 4})), _pod(_render({})), "the pod after adding a node")
+
+
+def _copy_takes_one_file_and_the_authority(folder: Path) -> None:
+    secret, own = folder / "secret", folder / "own-files"
+    secret.mkdir()
+    own.mkdir()
+    for name in ("node-1", "node-11", "admin"):
+        sections = "[oidc]\nca = '''\nprovider\n'''\n[tls]\nca = '''\nauthority\n'''\n"
+        (secret / f"{name}.toml").write_text(f"{sections}key = '''\n{name}\n'''\n")
+    command = _pod(_render({}))["initContainers"][0]["command"]
+    expect(not re.search(r"\$[$(]", " ".join(command)), "Kubernetes would expand a part of the script")
+    output(*command, secret, own, "1", "once")
+    expect_equal(
+        {path.name: tomllib.loads(path.read_text()) for path in own.iterdir()},
+        {
+            "node-1.toml": tomllib.loads((secret / "node-1.toml").read_text()),
+            "profile.toml": {"servers": ["unix:/var/lib/highwater/admin.sock"], "ca": "authority\n"},
+        },
+        "the node's files",
+    )
+    said = refusal(*command, secret, own, "2", "once")
+    expect("node-2.toml" in said, f"the refusal does not name the missing file: {said}")
 
 
 def _old_images_get_no_new_commands() -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from runner.checkout import CHART
-from runner.checks import output, until
+from runner.checks import expect_equal, output, until
 from runner.producer import Producer
 from stand_in.api import Object
 from stand_in.cluster import Cluster
@@ -55,6 +55,15 @@ class Release:
 
     def nodes(self) -> dict[int, Object]:
         return {node["node_id"]: node for node in self.ask("cluster", "status")["nodes"]}
+
+    def expect_only_own_keys(self) -> None:
+        """Looks at the files of each node's container, except its data."""
+        for name, pod in self.pods().items():
+            slot = self.cluster.find_container(pod["metadata"]["namespace"], name, "highwater")
+            assert slot and slot.container
+            files = [path for path in (slot.container.files() / "etc").rglob("*") if path.is_file()]
+            keys = [path.name for path in files if b"PRIVATE KEY" in path.read_bytes()]
+            expect_equal(keys, [f"node-{name.rpartition('-')[2]}.toml"], f"private keys in {name}")
 
     def erase(self) -> None:
         """Leaves nothing of the release, so that a case can install another one."""

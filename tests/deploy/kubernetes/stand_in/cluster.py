@@ -38,7 +38,7 @@ class Cluster:
         self._claims = Claims(folder / "disks")
         self.machines = Machines(self.pods, Volumes(self._claims), images, folder / "pods", self.logs)
         self._started: dict[str, Pod] = {}
-        streams.serve(self._find_container)
+        streams.serve(self.find_container)
         in_background(self._reconcile)
 
     def keep_only_machines(self, usable: set[str]) -> None:
@@ -60,7 +60,7 @@ class Cluster:
                     in_background(self._started[uid].run)
             time.sleep(POLL_SECONDS)
 
-    def _find_container(self, namespace: str, name: str, container: str) -> Slot | None:
+    def find_container(self, namespace: str, name: str, container: str) -> Slot | None:
         pod = self.pods.find(namespace, name)
         started = self._started.get(pod["metadata"]["uid"]) if pod else None
         return started.slots.get(container) if started else None

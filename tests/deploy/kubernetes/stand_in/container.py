@@ -1,4 +1,4 @@
-"""Runs one container: as process 1, unprivileged, in a read-only root with the binary, its libraries and no shell."""
+"""Runs one container: as process 1, unprivileged, in a read-only root with only its binary and the libraries."""
 
 import shlex
 import shutil
@@ -9,6 +9,9 @@ from pathlib import Path
 from runner import isolation
 from stand_in import environment, network
 from stand_in.api import Object
+
+# What values.yaml asks of `copierImage`.
+BUSYBOX_COMMANDS = ("sh", "cat", "cmp", "mv", "sed", "sleep")
 
 
 def _program(name: str) -> str:
@@ -39,15 +42,17 @@ class Container:
         ]
         self._create_root(pod, pod_network.address)
 
+        paths = [f"/bin/{name}" for name in BUSYBOX_COMMANDS] if binary.name == "busybox" else ["/highwater"]
         mounts = [
-            (binary, "/highwater", True),
+            *((binary, path, True) for path in paths),
             (Path("/dev/null"), "/dev/null", False),
             (Path("/dev/urandom"), "/dev/urandom", False),
         ]
         # The real image has a static binary. A build for tests needs this machine's C library.
         mounts += [(Path(path), path, True) for path in ("/lib", "/lib64") if Path(path).exists()]
         mounts += [
-            (volumes[mount["name"]], mount["mountPath"], mount.get("readOnly", False)) for mount in spec["volumeMounts"]
+            (volumes[mount["name"]], mount["mountPath"], mount.get("readOnly", False))
+            for mount in spec.get("volumeMounts", [])
         ]
         steps = [[_program("mount"), "--bind", "--read-only", str(self._root), str(self._root)]]
         steps += [self._bind(*mount) for mount in mounts]
@@ -81,6 +86,10 @@ class Container:
 
     def signal(self, number: signal.Signals) -> None:
         isolation.signal_first_process(self._unshare, number)
+
+    def files(self) -> Path:
+        """Returns the root as the running container sees it, with its mounts."""
+        return Path(f"/proc/{isolation.first_process(self._unshare)}/root")
 
     def execute(self, command: list[str]) -> subprocess.Popen[bytes]:
         """Starts another process in the container. It fails if the container has ended."""

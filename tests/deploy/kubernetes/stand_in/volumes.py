@@ -36,6 +36,11 @@ class Volumes:
                     output("chgrp", "--recursive", str(group), disk)
                     output("chmod", "--recursive", "g+rwXs", disk)
                 folders[name] = disk
+            elif "emptyDir" in volume:
+                folders[name] = folder / name
+                folders[name].mkdir(parents=True, exist_ok=True)
+                os.chown(folders[name], 0, group)
+                folders[name].chmod(0o2777)
             else:
                 sources = volume["projected"]["sources"] if "projected" in volume else [volume]
                 files = {path: data for source in sources for path, data in self.files(namespace, source).items()}
