@@ -115,6 +115,8 @@ impl FeatureLevel {
     pub const KEY_ERASURE: Self = Self(21);
     /// The deletion of an unused queue is announced, and a use cancels it. Older nodes cannot decode these steps.
     pub const ANNOUNCED_DELETIONS: Self = Self(21);
+    /// A change of a virtual host names the settings that it changes. Older nodes cannot decode it.
+    pub const HOST_UPDATES: Self = Self(22);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every
@@ -123,7 +125,7 @@ impl FeatureLevel {
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
     /// Newest level supported by this build. All older levels are supported as well. A released level never gains a
     /// feature, because released nodes claim to support it. `tests/released/feature-levels.txt` lists those levels.
-    pub const NEWEST: Self = Self::EARLY_LOG_START;
+    pub const NEWEST: Self = Self::HOST_UPDATES;
 
     /// Returns true if this build supports the level.
     pub fn is_supported(self) -> bool {

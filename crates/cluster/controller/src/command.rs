@@ -361,6 +361,11 @@ impl MetadataCommand {
             | Self::ChangeAccessRules { .. }
             | Self::ChangeQuota { .. }
             | Self::RevokeCertificates { .. } => FeatureLevel::ACCESS_CONTROL,
+            Self::ChangeHosts { steps, .. }
+                if steps.iter().any(|step| matches!(step.change, HostChange::Update { .. })) =>
+            {
+                FeatureLevel::HOST_UPDATES
+            }
             Self::ChangeHosts { steps, .. } if changes_in_hosts(steps).any(has_deletion_epoch) => {
                 FeatureLevel::ANNOUNCED_DELETIONS
             }

@@ -22,6 +22,16 @@ pub enum HostChange {
         /// All its settings.
         settings: HostSettings,
     },
+    /// Creates a host, or changes those of its settings in which `before` and `after` differ. Changes of different
+    /// settings at the same time therefore all take effect.
+    Update {
+        /// Name of the host.
+        name: HostName,
+        /// The settings that the proposer has seen.
+        before: HostSettings,
+        /// The same, with the change.
+        after: HostSettings,
+    },
     /// Deletes a host with everything in it, if it exists.
     Delete {
         /// Name of the host.

@@ -74,3 +74,24 @@ pub struct HostSettings {
     /// Number of connections to one node at which it refuses new ones.
     pub connections_max: Option<u64>,
 }
+
+impl HostSettings {
+    /// Returns these settings, with those of `after` that differ from `before`.
+    pub(crate) fn updated(self, before: &Self, after: &Self) -> Self {
+        fn pick<T: PartialEq + Clone>(current: T, before: &T, after: &T) -> T {
+            if before == after { current } else { after.clone() }
+        }
+        Self {
+            description: pick(self.description, &before.description, &after.description),
+            tags: pick(self.tags, &before.tags, &after.tags),
+            default_queue_type: pick(
+                self.default_queue_type,
+                &before.default_queue_type,
+                &after.default_queue_type,
+            ),
+            is_protected: pick(self.is_protected, &before.is_protected, &after.is_protected),
+            queues_max: pick(self.queues_max, &before.queues_max, &after.queues_max),
+            connections_max: pick(self.connections_max, &before.connections_max, &after.connections_max),
+        }
+    }
+}

@@ -126,6 +126,10 @@ impl VirtualHosts {
     pub fn change(&mut self, change: &HostChange) -> Result<Vec<Arc<Queue>>, RoutingError> {
         let deleted = match change {
             HostChange::Set { name, settings } => self.set(name, settings).map(|()| Vec::new()),
+            HostChange::Update { name, before, after } => {
+                let current = self.get(name).map_or(before, |host| &host.settings).clone();
+                self.set(name, &current.updated(before, after)).map(|()| Vec::new())
+            }
             HostChange::Delete { name, id } => self.delete(name, *id),
             HostChange::Routing { host, change } => self.change_routing(host, change),
             HostChange::SetGlobalParameter { name, value } => {

@@ -99,8 +99,8 @@ impl Plan {
                         .filter(|known| *known != HostLimits::default() || *known == limits)
                         .map(|known| known == limits),
                 );
-                let settings = limited(known.settings.clone(), limits);
-                self.change_hosts(HostChange::Set { name, settings }, outcome)
+                let (before, after) = (known.settings.clone(), limited(known.settings.clone(), limits));
+                self.change_hosts(HostChange::Update { name, before, after }, outcome)
             }
             Object::GlobalParameter { name, value } => {
                 let value = value.to_string();
@@ -152,7 +152,8 @@ impl Plan {
             settings = limited(settings, limits);
         }
         let outcome = Outcome::of(known.map(|known| *known == settings));
-        self.change_hosts(HostChange::Set { name, settings }, outcome)
+        let before = known.cloned().unwrap_or_default();
+        self.change_hosts(HostChange::Update { name, before, after: settings }, outcome)
     }
 
     fn user(&mut self, User { name, is_named_admin, password, tags, limits, .. }: User) -> Planned {

@@ -40,20 +40,22 @@ impl ManagementSession {
     pub fn protect_host(&self, host: &HostName, is_protected: bool) -> Answer<'_, ()> {
         let (session, key) = (self.clone(), Key::new(Kind::Host, host, ""));
         Box::pin(self.in_turn(Box::pin(async move {
+            let seen = session.current_hosts().await?;
             let mut json = session.get(&key).await?.to_json();
             json["protected_from_deletion"] = is_protected.into();
-            session.store(Object::read(Kind::Host, &json)?).await.map(drop)
+            session.store_over(seen, Object::read(Kind::Host, &json)?).await.map(drop)
         })))
     }
 
     async fn store_limit(&self, owner: &Key, limit: &str, value: Option<i64>) -> Result<(), ManagementError> {
+        let seen = self.current_hosts().await?;
         let mut json = self.get(owner).await?.to_json();
         json["limits"][limit] = value.unwrap_or(-1).into();
         match Object::read(owner.kind, &json)? {
             Object::User(user) => {
                 self.edit_account(user.name, AccountEdit::SetLimits(user.limits.unwrap_or_default())).await
             }
-            host => self.store(host).await.map(drop),
+            host => self.store_over(seen, host).await.map(drop),
         }
     }
 
@@ -118,9 +120,18 @@ impl ManagementSession {
         Ok(self.broker.queues().apply(vec![change]).await?)
     }
 
-    async fn store(&self, mut object: Object) -> Result<bool, ManagementError> {
-        let key = object.key();
+    async fn current_hosts(&self) -> Result<VirtualHosts, ManagementError> {
         self.broker.queues().catch_up().await?;
+        Ok(VirtualHosts::clone(&self.broker.queues().hosts()))
+    }
+
+    async fn store(&self, object: Object) -> Result<bool, ManagementError> {
+        self.store_over(self.current_hosts().await?, object).await
+    }
+
+    /// Stores an object. Of a host, changes only the settings that differ from those in `seen`.
+    async fn store_over(&self, seen: VirtualHosts, mut object: Object) -> Result<bool, ManagementError> {
+        let key = object.key();
         self.check_kind(&key)?;
         let mut access = (AccessRecords::default(), Authority::Administrator);
         if matches!(key.kind, Kind::User | Kind::Permission | Kind::TopicPermission) {
@@ -132,7 +143,7 @@ impl ManagementSession {
         {
             return Ok(is_new);
         }
-        let mut plan = Plan::new(VirtualHosts::clone(&self.broker.queues().hosts()), access.0, access.1);
+        let mut plan = Plan::new(seen, access.0, access.1);
         let step = plan.add(object)?;
         match step.change {
             Change::Account(changes) => self.session.change_accounts(changes).await?,

@@ -20,6 +20,10 @@ pub(super) fn write_command(steps: &[HostStep], at: TimestampMs) -> wire::Change
 fn write_step(step: &HostStep) -> wire::HostStep {
     let (name, change) = match &step.change {
         HostChange::Set { name, settings } => (name.as_str(), wire::HostChange::Set(write_settings(settings))),
+        HostChange::Update { name, before, after } => {
+            let [before, after] = [before, after].map(|settings| Some(write_settings(settings)));
+            (name.as_str(), wire::HostChange::Update(Box::new(wire::HostUpdate { before, after })))
+        }
         HostChange::Delete { name, id } => (name.as_str(), wire::HostChange::Delete(id.0)),
         HostChange::Routing { host, change } => {
             (host.as_str(), wire::HostChange::Routing(write_change(change, &step.replicas, TimestampMs(0))))
@@ -45,6 +49,11 @@ pub(super) fn read_command(
             wire::HostChange::Set(settings) => {
                 HostChange::Set { name: host, settings: read_settings(reader, settings)? }
             }
+            wire::HostChange::Update(update) => HostChange::Update {
+                name: host,
+                before: read_settings(reader, update.before.unwrap_or_default())?,
+                after: read_settings(reader, update.after.unwrap_or_default())?,
+            },
             wire::HostChange::Delete(id) => HostChange::Delete { name: host, id: HostId(id) },
             wire::HostChange::Routing(routing) => {
                 replicas = read_ids(&routing.replicas);

@@ -43,7 +43,13 @@ pub(super) fn change(
 
 impl MetadataImage {
     /// Returns the command for some changes, in the older form if the cluster needs it and it is possible.
-    pub fn command_for(&self, steps: Vec<HostStep>, at: TimestampMs) -> MetadataCommand {
+    pub fn command_for(&self, mut steps: Vec<HostStep>, at: TimestampMs) -> MetadataCommand {
+        for HostStep { change, .. } in steps.iter_mut().filter(|_| !self.has_level(FeatureLevel::HOST_UPDATES))
+        {
+            if let HostChange::Update { name, after, .. } = change {
+                *change = HostChange::Set { name: name.clone(), settings: after.clone() };
+            }
+        }
         match &steps[..] {
             [HostStep { change: HostChange::Routing { host, change }, replicas }]
                 if host.is_default() && !self.has_level(FeatureLevel::VIRTUAL_HOSTS) =>

@@ -17,7 +17,7 @@ pub(in crate::codec) struct HostStep {
     /// Name of the host or the global parameter.
     #[prost(string, tag = "1")]
     pub(in crate::codec) name: String,
-    #[prost(oneof = "HostChange", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "HostChange", tags = "2, 3, 4, 5, 6, 7")]
     pub(in crate::codec) change: Option<HostChange>,
 }
 
@@ -34,6 +34,17 @@ pub(in crate::codec) enum HostChange {
     SetGlobalParameter(String),
     #[prost(message, tag = "6")]
     DeleteGlobalParameter(()),
+    /// Added in feature level 22.
+    #[prost(message, tag = "7")]
+    Update(Box<HostUpdate>),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::codec) struct HostUpdate {
+    #[prost(message, optional, tag = "1")]
+    pub(in crate::codec) before: Option<HostSettings>,
+    #[prost(message, optional, tag = "2")]
+    pub(in crate::codec) after: Option<HostSettings>,
 }
 
 #[derive(Clone, PartialEq, Message)]
