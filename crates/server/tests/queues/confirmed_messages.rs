@@ -31,6 +31,11 @@ impl Scene {
             .expect("created");
     }
 
+    async fn delete(&mut self, queue: &str) {
+        let request = v1::DeleteQueueRequest { name: queue.to_owned(), ..Default::default() };
+        self.queues.delete_queue(request).await.expect("deleted");
+    }
+
     async fn put(&mut self, body: &'static str, delay_ms: u64) -> Result<(), tonic::Status> {
         let messages = vec![v1::NewQueueMessage { body: body.into(), ..Default::default() }];
         let request =
@@ -80,4 +85,17 @@ async fn retention_deletes_only_finished_messages() {
         eventually("it is deleted", async || bounds(&mut scene.node.log(), JOBS, 0).await == Ok((1, 2))).await;
         assert_eq!(scene.finish(JOBS).await.as_deref(), Some("second"));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejected_message_waits_for_its_deleted_dead_letter_queue() {
+    let mut scene = Scene::new().await;
+    scene.create(v1::CreateQueueRequest { dead_letter_queue: "failed".to_owned(), ..Default::default() }).await;
+    scene.put("job", 0).await.expect("confirmed");
+    scene.delete("failed").await;
+    assert_eq!(scene.work(JOBS, v1::Outcome::Reject).await.as_deref(), Some("job"));
+    sleep(Duration::from_secs(10)).await;
+    let again = v1::CreateQueueRequest { name: "failed".to_owned(), ..Default::default() };
+    scene.queues.create_queue(again).await.expect("created");
+    assert_eq!(scene.finish("failed").await.as_deref(), Some("job"));
 }

@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use highwater_broker::{Broker, BrokerError};
 use highwater_consumer_groups::share::{Death, Outcome};
 use highwater_gateway::access::Rights;
-use highwater_routing::{Queue, RoutingError};
+use highwater_routing::{DEFAULT_EXCHANGE, Queue, RoutingError};
 use highwater_types::TopicId;
 use prost::Message as _;
 use tokio::time::Instant;
@@ -194,8 +194,9 @@ impl DeadLetters {
             let mut places = Vec::new();
             // A publisher that has got a negative confirm still has its message.
             let must_stay = (held.is_some() || confirmation.is_some())
-                && queue.strands_dead_letters()
-                && !self.find_room(queue, letters.as_deref().unwrap_or_default(), &mut places).await;
+                && (self.has_lost_its_target(queue, death)
+                    || queue.strands_dead_letters()
+                        && !self.find_room(queue, letters.as_deref().unwrap_or_default(), &mut places).await);
             if must_stay && self.broker().queues().can_strand() {
                 if let Some(mut held) = held {
                     held.settle(Outcome::Stranded(death), confirmation);
@@ -212,6 +213,16 @@ impl DeadLetters {
             }
             Ok(Fate::Decided)
         })
+    }
+
+    /// Returns whether a worker has given up on a message, and the queue that was named for such messages does not exist.
+    /// An expiry and a maximum length are limits that the user has asked for, so they drop the message all the same.
+    fn has_lost_its_target(&self, queue: &Queue, death: Death) -> bool {
+        let options = &queue.properties.options;
+        let is_missing = |target| self.broker().queues().hosts().queue(&queue.host, target).is_none();
+        matches!(death, Death::Rejected | Death::DeliveryLimit)
+            && options.dead_letter_exchange.as_deref() == Some(DEFAULT_EXCHANGE)
+            && options.dead_letter_routing_key.as_deref().is_some_and(is_missing)
     }
 
     /// Sends the copies of one dead letter. `places` has the room that was reserved for them.

@@ -67,7 +67,7 @@ impl QueueSession {
             let message = "a queue cannot receive its own dead letters; name another queue for them";
             return Err(BrokerError::invalid_request(message));
         }
-        // This node may have missed the deletion of that queue, and dead letters without a queue are dropped.
+        // This node may have missed the deletion of that queue.
         self.broker.cluster().refresh().await?;
         let prepared = match self.find_existing(to::Produce, dead_letter_queue).await {
             Err(QueueError::Routing(RoutingError::NotFound(_))) => {
