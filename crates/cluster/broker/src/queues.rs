@@ -7,6 +7,7 @@
 
 mod abandoned;
 mod apply;
+mod delays;
 mod error;
 mod in_host;
 mod internal_topics;
@@ -18,7 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_controller::{FeatureLevel, MetadataImage};
+use highwater_controller::{FeatureLevel, MetadataCommand, MetadataImage};
 use highwater_node_runtime::cluster::Cluster;
 use highwater_node_runtime::error::{BrokerError, LeaderHint};
 use highwater_routing::{
@@ -192,6 +193,26 @@ impl Queues {
             Err(QueueError::Routing(RoutingError::UnknownHost { .. })) => Ok(()),
             result => result,
         }
+    }
+
+    /// Like [`Queues::delete_queue`], but a lasting queue can be brought back with its topic for a while.
+    ///
+    /// # Errors
+    /// Returns an error if the metadata cannot be changed.
+    pub async fn delete_restorably(&self, queue: &Queue) -> Result<(), QueueError> {
+        let (image, properties) = (self.cluster.image(), &queue.properties);
+        let is_lasting =
+            properties.is_durable && !properties.is_auto_delete && properties.exclusive_to.is_none();
+        let takes_topic =
+            queue.owns_topic && image.topic(queue.topic).is_some_and(|topic| !topic.is_protected());
+        if !(is_lasting && takes_topic && image.has_level(FeatureLevel::CAREFUL_QUEUE_DELETIONS)) {
+            return self.delete_queue(queue).await;
+        }
+        self.cluster
+            .propose(&MetadataCommand::DeleteTopic { topic: queue.topic, at: self.clock.latest() })
+            .await?;
+        self.cluster.wait_for_other_nodes().await;
+        Ok(())
     }
 
     /// Returns whether a topic has this name, by this node's metadata.

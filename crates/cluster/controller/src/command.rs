@@ -7,7 +7,9 @@ use bytes::Bytes;
 use highwater_access::{
     AccessRule, AccountChange, Authority, Quota, QuotaEntity, ResourceKind, ScramCredential,
 };
-use highwater_routing::{ExchangeKind, HostChange, Queue, QueueOptions, QueueType, RoutingChange};
+use highwater_routing::{
+    DeletionStep, ExchangeKind, HostChange, Queue, QueueOptions, QueueType, RoutingChange,
+};
 use highwater_types::{
     ClusterId, ConfigOverrides, Incarnation, NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId,
 };
@@ -366,6 +368,12 @@ impl MetadataCommand {
             {
                 FeatureLevel::HOST_UPDATES
             }
+            Self::ChangeHosts { steps, .. } if changes_in_hosts(steps).any(came_with_careful_deletions) => {
+                FeatureLevel::CAREFUL_QUEUE_DELETIONS
+            }
+            Self::ChangeRouting { change, .. } if came_with_careful_deletions(change) => {
+                FeatureLevel::CAREFUL_QUEUE_DELETIONS
+            }
             Self::ChangeHosts { steps, .. } if changes_in_hosts(steps).any(has_deletion_epoch) => {
                 FeatureLevel::ANNOUNCED_DELETIONS
             }
@@ -447,6 +455,19 @@ fn changes_in_hosts(steps: &[HostStep]) -> impl Iterator<Item = &RoutingChange> 
         HostChange::Routing { change, .. } => Some(change),
         _ => None,
     })
+}
+
+fn came_with_careful_deletions(change: &RoutingChange) -> bool {
+    match change {
+        RoutingChange::DeleteIfUnused { step, .. } => {
+            matches!(step, DeletionStep::AnnounceIfEmpty | DeletionStep::DeleteOnRequest)
+        }
+        RoutingChange::NoteDelays { .. } => true,
+        RoutingChange::DeclareQueue(queue) => {
+            queue.properties.is_deleted_if_empty || queue.properties.delays != Default::default()
+        }
+        _ => false,
+    }
 }
 
 fn has_deletion_epoch(change: &RoutingChange) -> bool {

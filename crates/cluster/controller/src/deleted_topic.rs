@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use highwater_routing::{Binding, HostId, Queue};
 use highwater_types::{NodeId, TimestampMs, TopicId, TopicName};
 
 use crate::topic::TopicRecord;
@@ -26,4 +27,17 @@ pub struct DeletedTopic {
     /// The topic as it was, while it can be brought back. No node erases any of its data during this time, and all of its
     /// nodes are registered.
     pub restorable: Option<Arc<TopicRecord>>,
+    /// The queue that was deleted with the topic, while both can be brought back.
+    pub queue: Option<Arc<DeletedQueue>>,
+}
+
+/// A queue that returns with its topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeletedQueue {
+    /// Keeps the queue out of a later host with the same name.
+    pub host: HostId,
+    /// The queue, without its policies.
+    pub queue: Queue,
+    /// The bindings to it.
+    pub bindings: Vec<Binding>,
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use highwater_types::TopicId;
 
 use crate::binding::Binding;
+use crate::delays::Delays;
 use crate::deletion_epoch::DeletionEpoch;
 use crate::exchange::ExchangeProperties;
 use crate::host::{HostId, HostName, HostSettings};
@@ -64,10 +65,18 @@ pub enum DeletionStep {
     Cancel,
     /// It was still unused after the announcement.
     Delete,
+    /// Like `Announce`, but a new message counts as use too.
+    AnnounceIfEmpty,
+    /// Like `Delete`, also for a queue that neither expires nor is an auto-delete queue.
+    DeleteOnRequest,
 }
 
 /// A change to exchanges, queues, bindings or policies.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "a change lives only until it is applied, and most declare a queue"
+)]
 pub enum RoutingChange {
     /// Creates an exchange. Does nothing if an exchange with this name and these properties exists.
     DeclareExchange {
@@ -110,6 +119,16 @@ pub enum RoutingChange {
         epoch: DeletionEpoch,
         /// The step.
         step: DeletionStep,
+    },
+    /// Notes a new delayed message or a purge; see [`Delays::merged`]. Both cancel an announced deletion.
+    /// Does nothing if the queue has another topic.
+    NoteDelays {
+        /// Name of the queue.
+        name: Arc<str>,
+        /// Topic that stores the queue's messages.
+        topic: TopicId,
+        /// What is new.
+        delays: Delays,
     },
     /// Deletes the exclusive queues of a closed connection.
     DeleteExclusiveQueues {

@@ -7,6 +7,7 @@ use highwater_types::limits::ROUTING_NAME_BYTES_MAX;
 use highwater_types::{Incarnation, NodeId, PartitionId, PartitionIndex, ProcessEpoch, TopicId};
 
 use crate::argument::{Argument, Arguments, Given};
+use crate::delays::Delays;
 use crate::deletion_epoch::DeletionEpoch;
 use crate::earlier_ttl::EarlierTtl;
 use crate::error::{Property, RoutingError};
@@ -206,9 +207,17 @@ pub struct QueueProperties {
     pub earlier_ttls: Vec<EarlierTtl>,
     /// Always 0 in a declaration.
     pub deletion_epoch: DeletionEpoch,
+    /// Whether a deletion is announced that a new message must cancel.
+    pub is_deleted_if_empty: bool,
+    /// Empty in a declaration.
+    pub delays: Delays,
 }
 
 impl QueueProperties {
+    /// Ends an announced deletion, if there is one.
+    pub fn cancel_deletion(&mut self) {
+        (self.deletion_epoch, self.is_deleted_if_empty) = (self.deletion_epoch.cancelled(), false);
+    }
     /// Returns the properties with which clients may have declared the queue, if other settings are in effect now: before its
     /// own settings were changed, and before a policy applied.
     pub(crate) fn as_declared(&self) -> impl Iterator<Item = Self> {

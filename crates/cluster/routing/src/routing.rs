@@ -16,12 +16,11 @@ use crate::DEFAULT_EXCHANGE;
 use crate::argument::Arguments;
 use crate::binding::{Binding, Destination};
 use crate::change::{DeletionStep, RoutingChange};
-use crate::deletion_epoch::DeletionEpoch;
 use crate::error::{Property, RoutingError};
 use crate::exchange::{Exchange, ExchangeKind, ExchangeProperties, PREDECLARED};
 use crate::policies::Policies;
 use crate::policy::{Policy, PolicyKind};
-use crate::queue::{NodeProcess, Queue};
+use crate::queue::{NodeProcess, Queue, QueueProperties};
 
 /// Reserved prefix. Clients cannot declare exchanges or queues whose names start with it.
 const RESERVED_PREFIX: &str = "amq.";
@@ -173,7 +172,9 @@ impl Routing {
             RoutingChange::DeleteExchange { name, if_unused } => self.delete_exchange(name, *if_unused)?,
             RoutingChange::DeclareQueue(queue) => {
                 self.declare_queue(queue, elsewhere)?;
-                self.change_deletion_epoch(&queue.name, DeletionEpoch::cancelled);
+                if self.queue(&queue.name).is_some_and(|known| known.properties.deletion_epoch.is_announced()) {
+                    self.properties_mut(&queue.name).cancel_deletion();
+                }
             }
             RoutingChange::AlterQueue { before, after } => self.alter_queue(before, after)?,
             RoutingChange::DeleteQueue { name, topic } => {
@@ -184,11 +185,14 @@ impl Routing {
                 let is_meant =
                     |queue: &&Arc<Queue>| queue.topic == *topic && queue.properties.deletion_epoch == *epoch;
                 match (self.queue(name).filter(is_meant).cloned(), step) {
-                    (Some(_), DeletionStep::Announce) => {
-                        self.change_deletion_epoch(name, DeletionEpoch::announced)
+                    (Some(_), DeletionStep::Announce | DeletionStep::AnnounceIfEmpty) => {
+                        let properties = self.properties_mut(name);
+                        properties.deletion_epoch = epoch.announced();
+                        properties.is_deleted_if_empty |= *step == DeletionStep::AnnounceIfEmpty;
                     }
-                    (Some(_), DeletionStep::Cancel) => {
-                        self.change_deletion_epoch(name, DeletionEpoch::cancelled)
+                    (Some(_), DeletionStep::Cancel) => self.properties_mut(name).cancel_deletion(),
+                    (Some(queue), DeletionStep::DeleteOnRequest) if epoch.is_announced() => {
+                        return Ok(self.delete_queues(vec![queue]));
                     }
                     (Some(queue), DeletionStep::Delete)
                         if epoch.is_announced() && queue.is_deleted_if_unused() =>
@@ -196,6 +200,13 @@ impl Routing {
                         return Ok(self.delete_queues(vec![queue]));
                     }
                     _ => {}
+                }
+            }
+            RoutingChange::NoteDelays { name, topic, delays } => {
+                if self.queue(name).is_some_and(|queue| queue.topic == *topic) {
+                    let properties = self.properties_mut(name);
+                    properties.delays = properties.delays.merged(*delays);
+                    properties.cancel_deletion();
                 }
             }
             RoutingChange::DeleteExclusiveQueues { process, connection } => {
@@ -313,13 +324,10 @@ impl Routing {
         Ok(())
     }
 
-    fn change_deletion_epoch(&mut self, name: &Arc<str>, change: fn(DeletionEpoch) -> DeletionEpoch) {
-        let before = self.queue(name).expect("the caller has found it").properties.deletion_epoch;
-        // Most declarations change nothing, and must leave the map shared.
-        if change(before) != before {
-            let queue = Arc::make_mut(&mut self.queues).get_mut_cow(name).expect("it was found above");
-            Arc::make_mut(queue).properties.deletion_epoch = change(before);
-        }
+    /// Copies a part of the map, so call this only for a change.
+    fn properties_mut(&mut self, queue: &Arc<str>) -> &mut QueueProperties {
+        let queue = Arc::make_mut(&mut self.queues).get_mut_cow(queue).expect("the caller has found it");
+        &mut Arc::make_mut(queue).properties
     }
 
     fn delete_queues(&mut self, queues: Vec<Arc<Queue>>) -> Vec<Arc<Queue>> {

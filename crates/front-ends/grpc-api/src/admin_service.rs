@@ -154,6 +154,8 @@ impl AdminService for Api {
             partitions: topic.partitions,
             deleted_at_ms: topic.deleted_at.0,
             kept_until_ms: topic.kept_until.0,
+            virtual_host: topic.queue.as_ref().map(|(host, _)| host.to_string()).unwrap_or_default(),
+            queue: topic.queue.map(|(_, name)| name).unwrap_or_default(),
         });
         Ok(Response::new(v1::ListDeletedTopicsResponse { topics: topics.collect() }))
     }

@@ -71,6 +71,11 @@ pub trait TopicCatalog: Debug {
         false
     }
 
+    /// Returns whether a deleted topic can still be brought back with its queue, which keeps its ledger for that long.
+    fn may_return_as_queue(&self, _topic: TopicId) -> bool {
+        false
+    }
+
     /// Returns whether a share group skips the records that a partition has when the group first reads it.
     fn starts_at_end(&self, _group: &GroupName) -> bool {
         false

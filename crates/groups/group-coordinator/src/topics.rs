@@ -77,6 +77,10 @@ impl TopicCatalog for CatalogWithGroupTopics {
         self.catalog.may_return(topic)
     }
 
+    fn may_return_as_queue(&self, topic: TopicId) -> bool {
+        self.catalog.may_return_as_queue(topic)
+    }
+
     fn is_topic_begun_known(&self) -> bool {
         self.catalog.is_topic_begun_known()
     }

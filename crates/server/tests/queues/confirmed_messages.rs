@@ -99,3 +99,51 @@ async fn a_rejected_message_waits_for_its_deleted_dead_letter_queue() {
     scene.queues.create_queue(again).await.expect("created");
     assert_eq!(scene.finish("failed").await.as_deref(), Some("job"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_delayed_message_keeps_its_queue_from_expiring() {
+    let mut scene = Scene::new().await;
+    scene.create(v1::CreateQueueRequest { expires_ms: Some(20_000), ..Default::default() }).await;
+    scene.put("later", 100_000).await.expect("confirmed");
+    sleep(Duration::from_secs(105)).await;
+    assert_eq!(scene.finish(JOBS).await.as_deref(), Some("later"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_purge_and_a_deletion_remove_only_the_earlier_delayed_messages() {
+    for is_purged in [true, false] {
+        let mut scene = Scene::new().await;
+        scene.create(Default::default()).await;
+        scene.put("earlier", 10_000).await.expect("confirmed");
+        if is_purged {
+            let purge = v1::PurgeQueueRequest { name: JOBS.to_owned(), ..Default::default() };
+            scene.queues.purge_queue(purge).await.expect("purged");
+        } else {
+            scene.delete(JOBS).await;
+            scene.create(Default::default()).await;
+        }
+        scene.put("later", 20_000).await.expect("confirmed");
+        assert_eq!(scene.finish(JOBS).await.as_deref(), Some("later"));
+        assert_eq!(scene.finish(JOBS).await, None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_queue_returns_with_exactly_its_unfinished_messages() {
+    let mut scene = Scene::new().await;
+    scene.create(Default::default()).await;
+    for (body, delay_ms) in [("finished", 0), ("waiting", 0), ("delayed", 10_000)] {
+        scene.put(body, delay_ms).await.expect("confirmed");
+    }
+    assert_eq!(scene.finish(JOBS).await.as_deref(), Some("finished"));
+    scene.delete(JOBS).await;
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(scene.put("refused", 0).await.unwrap_err().code(), tonic::Code::NotFound);
+    let undelete = v1::UndeleteTopicRequest { topic: JOBS.to_owned(), ..Default::default() };
+    scene.node.admin().undelete_topic(undelete).await.expect("brought back");
+    let mut left = Vec::new();
+    while let Some(body) = scene.finish(JOBS).await {
+        left.push(body);
+    }
+    assert_eq!(left, ["waiting", "delayed"]);
+}

@@ -150,13 +150,16 @@ async fn look(
         None => false,
     };
     let now = Instant::now();
-    let unused_since = last_use(&backlog, before.as_ref().map_or(now, |seen| seen.unused_since), now);
+    let has_delayed = || broker.queues().has_delayed(&queue.queue);
+    let known_use = before.as_ref().filter(|_| !has_delayed()).map_or(now, |seen| seen.unused_since);
+    let unused_since = last_use(&backlog, known_use, now);
     let (properties, expires) = (&queue.queue.properties, lifetime(&queue.queue, &backlog));
     if expires.is_some_and(|expires| now - unused_since >= expires) {
         let is_still_unused = async {
             let ((_, backlog), now) = (calls.measure(&topic, None).await?, Instant::now());
             let expires = lifetime(&broker.queues().refreshed(&queue.queue), &backlog);
-            Ok(expires.is_some_and(|expires| now - last_use(&backlog, unused_since, now) >= expires))
+            Ok(!has_delayed()
+                && expires.is_some_and(|expires| now - last_use(&backlog, unused_since, now) >= expires))
         };
         match Box::pin(broker.queues().delete_if_unused(&queue.queue, is_still_unused)).await {
             Ok(true) => tracing::info!(queue = %queue.queue.name, "deleted a queue that nobody uses any more"),

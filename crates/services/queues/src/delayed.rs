@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_broker::{Broker, BrokerError, TopicRef};
 use highwater_proto::v1;
-use highwater_routing::HostId;
+use highwater_routing::{HostId, Queue};
 use highwater_types::limits::DELAY_LEVELS;
 use highwater_types::topic_name::DELAYED_TOPIC;
 use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
@@ -56,6 +56,40 @@ pub(crate) struct Delay {
     /// Id of the exchange's virtual host. That of `/` is 0, which is not encoded, so version 0.3 writes the same key.
     #[prost(uint64, tag = "6")]
     pub(crate) host: u64,
+    /// Present if a client has put the message into one queue, instead of publishing it to an exchange.
+    #[prost(message, optional, tag = "7")]
+    pub(crate) put: Option<Put>,
+}
+
+/// The queue that a delayed message was put into, as its sender knew it.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Put {
+    /// Id of the queue's topic, which tells the queue from a later one with the same name.
+    #[prost(bytes = "vec", tag = "1")]
+    topic: Vec<u8>,
+    #[prost(int64, tag = "2")]
+    at_ms: i64,
+    /// The queue's last purge by then.
+    #[prost(int64, tag = "3")]
+    purged_at_ms: i64,
+}
+
+impl Put {
+    pub(crate) fn new(queue: &Queue, now: TimestampMs) -> Self {
+        let purged_at_ms = queue.properties.delays.purged_at.0;
+        Self { topic: queue.topic.0.as_bytes().to_vec(), at_ms: now.0, purged_at_ms }
+    }
+
+    pub(crate) fn topic(&self) -> TopicId {
+        TopicId(uuid::Uuid::from_slice(&self.topic).unwrap_or_default())
+    }
+
+    /// Returns whether the message belongs to a queue, and no purge has removed it. The sender's node may have missed a
+    /// purge, or its clock may be behind, so both must say that the purge came later.
+    pub(crate) fn is_for(&self, queue: &Queue) -> bool {
+        let purged_at_ms = queue.properties.delays.purged_at.0;
+        queue.topic == self.topic() && (purged_at_ms <= self.purged_at_ms || purged_at_ms < self.at_ms)
+    }
 }
 
 impl Delay {
@@ -69,7 +103,19 @@ impl Delay {
         metadata_version: u64,
     ) -> Self {
         let exchange = exchange.to_owned();
-        Self { due_ms: end_of(now, delay), exchange, routing_keys, failures: 0, metadata_version, host: host.0 }
+        Self {
+            due_ms: end_of(now, delay),
+            exchange,
+            routing_keys,
+            failures: 0,
+            metadata_version,
+            host: host.0,
+            put: None,
+        }
+    }
+
+    pub(crate) fn due(&self) -> TimestampMs {
+        TimestampMs(self.due_ms)
     }
 
     /// Lets the message wait again from `now` on, because it could not reach its queue.

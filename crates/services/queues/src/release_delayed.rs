@@ -201,7 +201,10 @@ impl Level {
         let properties = &message.content.properties;
         // Read this before the queues, because the metadata can change in between.
         let known_version = self.broker.cluster().version();
+        let may_return = || delay.put.as_ref().is_some_and(|put| self.broker.queues().may_return(put.topic()));
+        let was_deleted = may_return();
         let mut targets = self.targets(&delay, properties).unwrap_or_default();
+        targets.retain(|target| delay.put.as_ref().is_none_or(|put| put.is_for(&target.queue)));
         let is_refused = remove_forbidden(&self.broker, message.sender.as_deref(), &mut targets);
         let is_routed = !targets.is_empty();
         for target in targets {
@@ -211,7 +214,7 @@ impl Level {
             batch.queue = Some(queue);
             batch.records.push(record.clone());
         }
-        if !is_routed && (is_refused || delay.metadata_version > known_version) {
+        if !is_routed && (is_refused || was_deleted || may_return() || delay.metadata_version > known_version) {
             let (level, record) = self.delay_again(record, delay, now);
             batches.entry(level).or_default().records.push(record);
         }

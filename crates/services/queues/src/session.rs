@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 use std::net::SocketAddr;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -13,8 +14,12 @@ use highwater_routing::{ConnectionId, HostId, HostName, Queue, RoutingError};
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
+use crate::calls::broker_error;
 use crate::consumer::{Consumer, ConsumerOptions};
 use crate::{Message, QueueEngine, QueueTopic};
+
+/// A declaration cancels an announced deletion, although it is no obstacle. A queue that is declared each time is in use.
+const DELETION_ATTEMPTS: u32 = 5;
 
 /// Acts on queues with the rights of one client. Clones are cheap.
 #[derive(Clone)]
@@ -171,7 +176,10 @@ impl QueueSession {
     pub fn delete_if_abandoned<'a>(&'a self, queue: &'a QueueGrant<to::Consume>) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             let is_abandoned = || async {
-                self.count(queue).await.map(|backlog| backlog.has_lost_consumers() && backlog.blocked == 0)
+                let has_delayed = self.broker.queues().has_delayed(&queue.found.queue);
+                self.count(queue)
+                    .await
+                    .map(|backlog| backlog.has_lost_consumers() && backlog.blocked == 0 && !has_delayed)
             };
             if queue.queue().properties.is_auto_delete
                 && is_abandoned().await.unwrap_or_default()
@@ -203,33 +211,30 @@ impl QueueSession {
         self.engine.count_with_all_consumers(&queue.topic()).await
     }
 
-    /// Removes all messages that no consumer holds, and returns their number.
+    /// Removes all messages that no consumer holds, and returns their number, which omits the delayed ones.
     pub fn purge<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<u64, QueueError>> {
         Box::pin(async move { Ok(self.purge_found(&self.find(to::DeleteRecords, name).await?).await?) })
     }
 
     /// Like [`QueueSession::purge`], for a queue that the caller has found.
     pub async fn purge_found(&self, queue: &QueueGrant<to::DeleteRecords>) -> Result<u64, BrokerError> {
+        self.broker.queues().purge_delayed(&queue.found.queue).await.map_err(broker_error)?;
         self.engine.purge(&queue.topic()).await
     }
 
-    /// Deletes a queue with its messages.
+    /// Deletes a queue with its messages, so that it can be brought back for a while.
     pub fn delete<'a>(
         &'a self,
         queue: &'a QueueGrant<to::DeleteTopic>,
     ) -> BoxFuture<'a, Result<(), QueueError>> {
         Box::pin(async move {
-            let deleted = self.broker.queues().delete_queue(queue.queue()).await;
-            deleted.inspect_err(|error| match error {
-                QueueError::Broker(error) => self.log_kept(queue, error),
-                QueueError::Routing(error) => {
-                    self.log_kept(queue, &BrokerError::invalid_request(error.to_string()))
-                }
-            })
+            let deleted = self.broker.queues().delete_restorably(queue.queue()).await;
+            deleted.inspect_err(|error| self.log_failure(queue, error))
         })
     }
 
-    /// Like [`QueueSession::delete`], but can refuse a queue with consumers or messages. Returns how many were waiting.
+    /// Deletes a queue for ever, as RabbitMQ does, but can refuse one with consumers or messages. Returns how many were
+    /// waiting.
     pub fn delete_unless<'a>(
         &'a self,
         queue: &'a QueueGrant<to::DeleteTopic>,
@@ -237,21 +242,59 @@ impl QueueSession {
         if_empty: bool,
     ) -> BoxFuture<'a, Result<u64, QueueError>> {
         Box::pin(async move {
-            let backlog = match if_unused || if_empty {
-                true => self.count_with_all_consumers(queue).await?,
-                false => self.count(queue).await?,
-            };
-            let has_messages = backlog.waiting > 0 || backlog.blocked > 0;
-            let obstacle = match (if_unused && backlog.consumers > 0, if_empty && has_messages) {
-                (true, _) => "in use",
-                (_, true) => "not empty",
-                _ => return self.delete(queue).await.map(|()| backlog.waiting),
+            if !if_unused && !if_empty {
+                let waiting = self.count(queue).await?.waiting;
+                let deleted = self.broker.queues().delete_queue(queue.queue()).await;
+                return deleted.map(|()| waiting).inspect_err(|error| self.log_failure(queue, error));
+            }
+            let find_obstacle = || self.obstacle_to_deletion(queue, if_unused, if_empty);
+            let mut attempts_left = DELETION_ATTEMPTS;
+            let obstacle = loop {
+                let waiting = match find_obstacle().await? {
+                    ControlFlow::Break(obstacle) => break obstacle,
+                    ControlFlow::Continue(_) if attempts_left == 0 => break "in use",
+                    ControlFlow::Continue(waiting) => waiting,
+                };
+                attempts_left -= 1;
+                let may_go = async { Ok(find_obstacle().await?.is_continue()) };
+                let deleted = self.broker.queues().delete_on_request(queue.queue(), if_empty, may_go).await;
+                if deleted.inspect_err(|error| self.log_failure(queue, error))? {
+                    return Ok(waiting);
+                }
             };
             let reason = format!("queue '{}' in vhost '{}' {obstacle}", queue.queue().name, self.host);
             let error = BrokerError::invalid_request(reason);
             self.log_kept(queue, &error);
             Err(error.into())
         })
+    }
+
+    /// Breaks with the reason why a queue must stay, or continues with the number of its waiting messages.
+    async fn obstacle_to_deletion(
+        &self,
+        queue: &QueueGrant<to::DeleteTopic>,
+        if_unused: bool,
+        if_empty: bool,
+    ) -> Result<ControlFlow<&'static str, u64>, BrokerError> {
+        // Before the count, because a delayed message can arrive in between.
+        let has_delayed = self.broker.queues().has_delayed(&queue.found.queue);
+        let backlog = self.count_with_all_consumers(queue).await?;
+        Ok(if if_unused && (backlog.consumers > 0 || has_delayed) {
+            ControlFlow::Break("in use")
+        } else if if_empty && (backlog.waiting > 0 || backlog.blocked > 0 || has_delayed) {
+            ControlFlow::Break("not empty")
+        } else {
+            ControlFlow::Continue(backlog.waiting)
+        })
+    }
+
+    fn log_failure(&self, queue: &QueueGrant<to::DeleteTopic>, error: &QueueError) {
+        match error {
+            QueueError::Broker(error) => self.log_kept(queue, error),
+            QueueError::Routing(error) => {
+                self.log_kept(queue, &BrokerError::invalid_request(error.to_string()))
+            }
+        }
     }
 
     fn log_kept(&self, queue: &QueueGrant<to::DeleteTopic>, error: &BrokerError) {

@@ -37,6 +37,8 @@ pub enum CliError {
     InvalidRecord { location: String, reason: String },
     #[error("the key {key:?} has no record that can be read")]
     NoRecordOfKey { key: String },
+    #[error("queue {queue:?} cannot be brought back: {reason}")]
+    QueueNotBack { queue: String, reason: String },
     /// Ctrl-C interrupted `produce` before the end of its input.
     #[error("stopped before the end of the input")]
     InputInterrupted,

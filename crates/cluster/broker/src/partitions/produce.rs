@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::Location;
 use super::Partitions;
 use super::Route;
+use super::keep_queue::{keep_queue, may_be_missed};
 use super::request_metrics::Operation;
 use super::schema_checks::{NewRecords, PendingCheck, SchemaCheck};
 use crate::memory::BytesPermit;
@@ -256,6 +257,11 @@ impl Produce {
             }
             match outcome {
                 Ok(appended) => {
+                    let (cluster, topic) = (&self.partitions.cluster, self.route.partition.id().topic);
+                    if may_be_missed(&cluster.image(), topic) {
+                        let kept = Box::pin(keep_queue(cluster, topic)).await;
+                        kept.map_err(|error| self.refused(error))?;
+                    }
                     self.partitions.counters.produce_us.record_time(self.began.elapsed());
                     Ok(produced(&appended, self.count))
                 }

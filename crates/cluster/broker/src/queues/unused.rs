@@ -9,6 +9,8 @@
 //! ```
 //!
 //! At least one of them sees the other, and the metadata's log puts a cancellation and a deletion in order.
+//!
+//! A deletion with `if_empty` meets a new message in the same way: see `partitions::keep_queue`.
 
 use highwater_controller::FeatureLevel;
 use highwater_node_runtime::error::BrokerError;
@@ -36,6 +38,33 @@ impl Queues {
             }
         } else if is_unused.await? {
             self.delete_queue(queue).await?;
+        }
+        Ok(self.deletion_epoch(queue).is_none())
+    }
+
+    /// Like [`Queues::delete_if_unused`], for a client that asks for the deletion. With `if_empty`, a new message counts
+    /// as use too.
+    ///
+    /// # Errors
+    /// Returns the error of `may_go`, or one if the metadata cannot be changed.
+    pub async fn delete_on_request(
+        &self,
+        queue: &Queue,
+        if_empty: bool,
+        may_go: impl Future<Output = Result<bool, BrokerError>>,
+    ) -> Result<bool, QueueError> {
+        let Some(epoch) = self.deletion_epoch(queue) else { return Ok(true) };
+        if !self.cluster.image().has_level(FeatureLevel::CAREFUL_QUEUE_DELETIONS) {
+            return self.delete_queue(queue).await.map(|()| true);
+        }
+        let step = if if_empty { DeletionStep::AnnounceIfEmpty } else { DeletionStep::Announce };
+        self.take_step(queue, epoch, step).await?;
+        // The step has no effect if another deletion was announced just before it.
+        let current = self.hosts().queue_of_topic(queue.topic).cloned();
+        let sees_messages = !if_empty || current.is_none_or(|queue| queue.properties.is_deleted_if_empty);
+        if self.deletion_epoch(queue) == Some(epoch.announced()) && sees_messages {
+            let step = if may_go.await? { DeletionStep::DeleteOnRequest } else { DeletionStep::Cancel };
+            self.take_step(queue, epoch.announced(), step).await?;
         }
         Ok(self.deletion_epoch(queue).is_none())
     }

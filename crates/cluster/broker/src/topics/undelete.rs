@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use highwater_controller::MetadataCommand;
 use highwater_node_runtime::error::BrokerError;
 use highwater_node_runtime::request::TopicRef;
+use highwater_routing::HostName;
 use highwater_types::{ErrorCode, TimestampMs, TopicId};
 
 use super::{Topics, answer_by};
@@ -22,6 +23,8 @@ pub struct RestorableTopic {
     pub deleted_at: TimestampMs,
     /// End of the grace period.
     pub kept_until: TimestampMs,
+    /// Host and name of the queue that returns with the topic.
+    pub queue: Option<(HostName, String)>,
 }
 
 impl Topics {
@@ -35,6 +38,10 @@ impl Topics {
                 partitions: deleted.partition_count,
                 deleted_at: deleted.deleted_at,
                 kept_until: deleted.data_kept_until,
+                queue: deleted
+                    .queue
+                    .as_ref()
+                    .map(|saved| (saved.queue.host.clone(), saved.queue.name.to_string())),
             }
         });
         let mut kept: Vec<RestorableTopic> = kept.collect();

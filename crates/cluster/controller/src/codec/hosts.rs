@@ -7,10 +7,12 @@ use highwater_routing::{HostChange, HostId, HostName, HostSettings, VirtualHost,
 use highwater_types::TimestampMs;
 
 use super::routing::{
-    read_change, read_queue_type, write_binding, write_change, write_exchanges, write_policy, write_queue,
+    read_binding, read_change, read_queue, read_queue_type, write_binding, write_change, write_exchanges,
+    write_policy, write_queue,
 };
 use super::{Reader, read_ids, wire};
 use crate::command::{HostStep, MetadataCommand};
+use crate::deleted_topic::DeletedQueue;
 use crate::error::MetadataError;
 
 pub(super) fn write_command(steps: &[HostStep], at: TimestampMs) -> wire::ChangeHosts {
@@ -104,6 +106,26 @@ fn write_host(host: &VirtualHost) -> wire::Host {
         queues: routing.queues().map(|queue| write_queue(queue)).collect(),
         bindings: routing.bindings().map(|binding| write_binding(binding)).collect(),
     }
+}
+
+pub(super) fn write_deleted_queue(DeletedQueue { host, queue, bindings }: &DeletedQueue) -> wire::Host {
+    wire::Host {
+        name: queue.host.to_string(),
+        id: host.0,
+        queues: vec![write_queue(queue)],
+        bindings: bindings.iter().map(write_binding).collect(),
+        ..wire::Host::default()
+    }
+}
+
+pub(super) fn read_deleted_queue(reader: Reader, mut host: wire::Host) -> Result<DeletedQueue, MetadataError> {
+    let queue =
+        read_queue(reader, &HostName::from(host.name.as_str()), reader.present(host.queues.pop(), "queue")?)?;
+    Ok(DeletedQueue {
+        host: HostId(host.id),
+        queue,
+        bindings: host.bindings.into_iter().map(read_binding).collect(),
+    })
 }
 
 /// Takes the hosts out of a snapshot.

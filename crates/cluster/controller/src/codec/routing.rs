@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_routing::{
-    ApplyTo, Argument, Arguments, Binding, ConnectionId, DeletionEpoch, DeletionStep, Destination, EarlierTtl,
-    Exchange, ExchangeKind, ExchangeProperties, HostName, NodeProcess, OrderBy, Overflow, Policy, PolicyKind,
-    PolicySettings, Queue, QueueOptions, QueueProperties, QueueType, Routing, RoutingChange, StreamSource,
+    ApplyTo, Argument, Arguments, Binding, ConnectionId, Delays, DeletionEpoch, DeletionStep, Destination,
+    EarlierTtl, Exchange, ExchangeKind, ExchangeProperties, HostName, NodeProcess, OrderBy, Overflow, Policy,
+    PolicyKind, PolicySettings, Queue, QueueOptions, QueueProperties, QueueType, Routing, RoutingChange,
+    StreamSource,
 };
 use highwater_types::{Gather as _, Incarnation, NodeId, PartitionIndex, ProcessEpoch, TimestampMs};
 
@@ -15,8 +16,13 @@ use super::{Reader, write_ids};
 use crate::error::MetadataError;
 
 /// The numbers never change.
-const DELETION_STEPS: [(u32, DeletionStep); 3] =
-    [(1, DeletionStep::Announce), (2, DeletionStep::Cancel), (3, DeletionStep::Delete)];
+const DELETION_STEPS: [(u32, DeletionStep); 5] = [
+    (1, DeletionStep::Announce),
+    (2, DeletionStep::Cancel),
+    (3, DeletionStep::Delete),
+    (4, DeletionStep::AnnounceIfEmpty),
+    (5, DeletionStep::DeleteOnRequest),
+];
 
 pub(super) fn write_change(
     change: &RoutingChange,
@@ -45,6 +51,14 @@ pub(super) fn write_change(
             let (step, _) =
                 DELETION_STEPS.into_iter().find(|(_, known)| known == step).expect("each has a number");
             wire::RoutingChange::DeleteIfUnused(wire::DeleteIfUnused { name, topic, epoch: epoch.0, step })
+        }
+        RoutingChange::NoteDelays { name, topic, delays } => {
+            wire::RoutingChange::NoteDelays(wire::NoteDelays {
+                name: name.as_ref().to_owned(),
+                topic: topic.0.as_bytes().to_vec(),
+                until_ms: delays.until.0,
+                purged_at_ms: delays.purged_at.0,
+            })
         }
         RoutingChange::DeleteExclusiveQueues { process, connection } => {
             wire::RoutingChange::DeleteExclusiveQueues(write_connections(*process, *connection))
@@ -92,6 +106,11 @@ pub(super) fn read_change(
             let (topic, epoch) = (reader.topic(&topic)?, DeletionEpoch(epoch));
             RoutingChange::DeleteIfUnused { name: name.into(), topic, epoch, step }
         }
+        wire::RoutingChange::NoteDelays(noted) => RoutingChange::NoteDelays {
+            name: noted.name.into(),
+            topic: reader.topic(&noted.topic)?,
+            delays: Delays { until: TimestampMs(noted.until_ms), purged_at: TimestampMs(noted.purged_at_ms) },
+        },
         wire::RoutingChange::DeleteExclusiveQueues(connections) => {
             let (process, connection) = read_connections(&connections);
             RoutingChange::DeleteExclusiveQueues { process, connection }
@@ -175,6 +194,9 @@ pub(super) fn write_queue(queue: &Queue) -> wire::Queue {
         never_adopts: properties.never_adopts,
         earlier_ttls: properties.earlier_ttls.iter().map(write_ttl).collect(),
         deletion_epoch: properties.deletion_epoch.0,
+        is_deleted_if_empty: properties.is_deleted_if_empty,
+        delayed_until_ms: properties.delays.until.0,
+        purged_at_ms: properties.delays.purged_at.0,
         ..write_options(queue.own_options())
     }
 }
@@ -221,7 +243,7 @@ fn read_overflow(overflow: i32) -> Option<Overflow> {
     }
 }
 
-fn read_queue(reader: Reader, host: &HostName, queue: wire::Queue) -> Result<Queue, MetadataError> {
+pub(super) fn read_queue(reader: Reader, host: &HostName, queue: wire::Queue) -> Result<Queue, MetadataError> {
     let unknown = |what: &str| reader.malformed(format!("queue '{}' has an unknown {what}", queue.name));
     let exclusive_to = queue.exclusive_to.as_ref().map(|owner| match read_connections(owner) {
         (process, Some(number)) => Ok(ConnectionId { process, number }),
@@ -241,6 +263,11 @@ fn read_queue(reader: Reader, host: &HostName, queue: wire::Queue) -> Result<Que
         never_adopts: queue.never_adopts,
         earlier_ttls: queue.earlier_ttls.iter().map(read_ttl).collect(),
         deletion_epoch: DeletionEpoch(queue.deletion_epoch),
+        is_deleted_if_empty: queue.is_deleted_if_empty,
+        delays: Delays {
+            until: TimestampMs(queue.delayed_until_ms),
+            purged_at: TimestampMs(queue.purged_at_ms),
+        },
     };
     let topic = reader.topic(&queue.topic)?;
     Ok(Queue { host: host.clone(), name: queue.name.into(), topic, owns_topic: queue.owns_topic, properties })
@@ -356,7 +383,7 @@ pub(super) fn write_binding(binding: &Binding) -> wire::Binding {
     }
 }
 
-fn read_binding(binding: wire::Binding) -> Binding {
+pub(super) fn read_binding(binding: wire::Binding) -> Binding {
     let destination = binding.destination.into();
     Binding {
         destination: match binding.is_to_exchange {

@@ -307,6 +307,7 @@ fn write_deleted_topic(deleted_topic: &DeletedTopic, level: FeatureLevel) -> wir
         data_kept_until_ms: deleted_topic.data_kept_until.0,
         holders: deleted_topic.holders.iter().map(|node| node.0).collect(),
         restorable: deleted_topic.restorable.as_ref().map(|topic| write_topic(topic, level)),
+        queue: deleted_topic.queue.as_deref().map(super::hosts::write_deleted_queue),
     }
 }
 
@@ -327,8 +328,15 @@ fn read_deleted_topic(
     if restorable.as_ref().is_some_and(|record| record.id != topic) {
         return Err(READER.malformed(format!("the deleted topic {topic} has the record of another one")));
     }
+    let queue = deleted_topic.queue.map(|host| super::hosts::read_deleted_queue(READER, host)).transpose()?;
+    if queue.as_ref().is_some_and(|saved| saved.queue.topic != topic || restorable.is_none()) {
+        return Err(
+            READER.malformed(format!("the deleted topic {topic} has a queue that cannot return with it"))
+        );
+    }
     Ok(DeletedTopic {
         topic,
+        queue: queue.map(Arc::new),
         restorable: restorable.map(Arc::new),
         name: TopicName::new(&deleted_topic.name)?,
         partition_count: deleted_topic.partition_count,

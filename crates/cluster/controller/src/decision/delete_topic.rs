@@ -39,6 +39,9 @@ pub(super) fn delete(
             deleted_topic.data_kept_until = TimestampMs(at.0.saturating_add_unsigned(grace_ms));
         }
     }
+    if image.has_level(FeatureLevel::CAREFUL_QUEUE_DELETIONS) {
+        deleted_topic.queue = routing::saved_queue(image, topic).map(Arc::new);
+    }
     let outcome = Outcome::TopicDeleted { data_kept_until: deleted_topic.data_kept_until };
     let deleted = (Effect::Deleted(deleted_topic), MetadataChange::TopicDeleted(topic));
     let (effects, changes) = [deleted].into_iter().chain(routing::without_topic(image, topic)?).unzip();
@@ -55,6 +58,7 @@ pub(super) fn deleted(topic: &TopicRecord, at: TimestampMs) -> DeletedTopic {
         data_kept_until: TimestampMs(at.0.saturating_add(topic.config.file_delete_delay_ms)),
         holders: topic.partitions.iter().flat_map(PartitionRecord::holders).gather(),
         restorable: None,
+        queue: None,
     }
 }
 

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_routing::{
-    HostChange, HostName, QUORUM_DELIVERY_LIMIT, Queue, QueueOptions, RoutingChange, RoutingError, VirtualHosts,
+    Binding, Destination, HostChange, HostName, QUORUM_DELIVERY_LIMIT, Queue, QueueOptions, RoutingChange,
+    RoutingError, VirtualHosts,
 };
 use highwater_types::limits::POLICIES_MAX_IN_UPGRADE;
 use highwater_types::{NodeId, TimestampMs, TopicId};
@@ -16,6 +17,7 @@ use super::{Decision, Effect, alter_topic, delete_topic};
 use crate::access::AccessRecords;
 use crate::cluster::FeatureLevel;
 use crate::command::{ConfigChange, HostStep, MetadataCommand};
+use crate::deleted_topic::DeletedQueue;
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
 use crate::image::MetadataImage;
@@ -231,6 +233,42 @@ pub(super) fn without_topic(
         hosts.change(&deletion(queue))?;
     }
     Ok((hosts != **image.hosts()).then(|| (Effect::Hosts(Arc::new(hosts)), MetadataChange::RoutingChanged)))
+}
+
+/// Returns what brings back the queue of a topic that is being deleted. An exclusive queue would outlive its connection.
+pub(super) fn saved_queue(image: &MetadataImage, topic: TopicId) -> Option<DeletedQueue> {
+    let mut queue = image.hosts().queue_of_topic(topic)?.without_policy();
+    queue.properties.cancel_deletion();
+    let host = image.hosts().get(&queue.host).filter(|_| queue.properties.exclusive_to.is_none())?;
+    let bindings = host.routing.bindings_to(Destination::Queue(queue.name.clone()));
+    Some(DeletedQueue {
+        host: host.id,
+        bindings: bindings.map(|binding| Binding::clone(binding)).collect(),
+        queue,
+    })
+}
+
+/// Returns the hosts with a deleted queue, or `None` if its host is gone.
+pub(super) fn with_queue(
+    image: &MetadataImage,
+    saved: &DeletedQueue,
+) -> Result<Option<VirtualHosts>, MetadataError> {
+    let Some(host) = image.hosts().by_id(saved.host) else { return Ok(None) };
+    if host.routing.queue(&saved.queue.name).is_some() {
+        let reason = "a new queue has taken it; delete that one, or bring the topic back under another name";
+        return Err(RoutingError::invalid("name of the queue", reason).into());
+    }
+    let mut hosts = VirtualHosts::clone(image.hosts());
+    let mut change = |change| hosts.change(&HostChange::Routing { host: host.name.clone(), change });
+    change(RoutingChange::DeclareQueue(saved.queue.clone()))?;
+    for binding in &saved.bindings {
+        match change(RoutingChange::Bind(binding.clone())) {
+            // The exchange has been deleted meanwhile, which would have removed the binding too.
+            Ok(_) | Err(RoutingError::NotFound(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(Some(hosts))
 }
 
 fn deletion(queue: &Queue) -> HostChange {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use highwater_types::{NodeId, TimestampMs, TopicId, TopicName};
 
-use super::{Decision, Effect, create_topic, partitions};
+use super::{Decision, Effect, create_topic, partitions, routing};
 use crate::deleted_topic::DeletedTopic;
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
@@ -27,8 +27,21 @@ pub(super) fn undelete(image: &MetadataImage, topic: TopicId, name: &str) -> Res
     partitions::check_room(image, record.partition_count().into())?;
     let restored = TopicRecord { name, ..record.clone() };
     image.check_replication(&restored, restored.replication_factor())?;
-    let effects = vec![Effect::Forgotten(topic), Effect::Topic(Arc::new(restored))];
-    Ok(Decision::done(effects, vec![MetadataChange::TopicCreated(topic)]))
+    // The queue's share group has the topic's name, so another name would lose its progress.
+    let queue = image
+        .deleted_topic(topic)
+        .and_then(|deleted| deleted.queue.as_deref())
+        .filter(|_| restored.name == record.name);
+    let mut effects = vec![Effect::Forgotten(topic), Effect::Topic(Arc::new(restored))];
+    let mut changes = vec![MetadataChange::TopicCreated(topic)];
+    if let Some(queue) = queue
+        && let Some(hosts) = routing::with_queue(image, queue)?
+    {
+        // First, because the topics of queues have other defaults.
+        effects.insert(0, Effect::Hosts(Arc::new(hosts)));
+        changes.push(MetadataChange::RoutingChanged);
+    }
+    Ok(Decision::done(effects, changes))
 }
 
 pub(super) fn purge(image: &MetadataImage, topic: TopicId, deleted_at: TimestampMs) -> Decision {
@@ -44,7 +57,7 @@ pub(super) fn purge(image: &MetadataImage, topic: TopicId, deleted_at: Timestamp
 
 /// Returns the record of a topic whose data may be erased at once.
 pub(super) fn purged(deleted: &DeletedTopic) -> DeletedTopic {
-    DeletedTopic { restorable: None, data_kept_until: deleted.deleted_at, ..deleted.clone() }
+    DeletedTopic { restorable: None, queue: None, data_kept_until: deleted.deleted_at, ..deleted.clone() }
 }
 
 /// Returns whether a topic can no longer be brought back once a node has lost its data: a partition would have no majority

@@ -87,6 +87,12 @@ impl TopicCatalog for ImageCatalog {
         self.0.deleted_topic(topic).is_some_and(|deleted| deleted.restorable.is_some())
     }
 
+    fn may_return_as_queue(&self, topic: TopicId) -> bool {
+        // A new topic with the name needs the share group for itself.
+        let deleted = self.0.deleted_topic(topic).filter(|deleted| deleted.queue.is_some());
+        deleted.is_some_and(|deleted| self.0.topic_by_name(deleted.name.as_str()).is_none())
+    }
+
     fn is_topic_begun_known(&self) -> bool {
         self.0.has_level(FeatureLevel::GROUP_TOPICS_BEGUN)
     }

@@ -378,8 +378,8 @@ impl DecisionBuilder<'_> {
         }
     }
 
-    /// Removes the ledgers of a deleted topic. Also removes all consumers of the groups that read the topic.
-    /// Their next request then fails, so they have to rejoin.
+    /// Removes the ledgers of a deleted topic, unless its queue can be brought back. Also removes all consumers of the
+    /// groups that read the topic. Their next request then fails, so they have to rejoin.
     pub(super) fn forget_shared_topic(&mut self, topic: TopicId) {
         let groups = self.coordinator.state.share_groups().filter(|(_, group)| group.reads(topic));
         let groups: Vec<GroupName> = groups.map(|(name, _)| name.clone()).collect();
@@ -389,7 +389,9 @@ impl DecisionBuilder<'_> {
     }
 
     fn forget_shared_topic_of(&mut self, group: &GroupName, topic: TopicId) {
-        self.log(group, GroupChange::SharedTopicForgotten(topic));
+        if !self.topics.may_return_as_queue(topic) {
+            self.log(group, GroupChange::SharedTopicForgotten(topic));
+        }
         if let Some(dispatcher) = self.coordinator.shares.remove(group) {
             for consumer in dispatcher.into_consumers() {
                 self.coordinator.deadlines.clear(Due::ShareSession(group.clone(), consumer.clone()));

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::{broker_error, full_queue};
 use crate::api_messages::{has_upkeep, new_record};
+use crate::delayed::Put;
 use crate::length_limit::{Reservations, rejects_messages};
 use crate::message::{ROUTING_KEY, write_sender};
 use crate::ordered::Stamp;
@@ -153,7 +154,8 @@ impl QueueSession {
         self.broker.queues().ensure_delayed_topic().await?;
         let (now, delay) = (self.broker.clock().now(), Duration::from_millis(request.delay_ms));
         let (routing_keys, version) = (vec![queue.queue.name.to_string()], self.broker.cluster().version());
-        let delay = Delay::new(now, delay, self.host_id, DEFAULT_EXCHANGE, routing_keys, version);
+        let mut delay = Delay::new(now, delay, self.host_id, DEFAULT_EXCHANGE, routing_keys, version);
+        delay.put = Some(Put::new(&queue.queue, now));
         // The level depends only on `delay_ms`, so a retry reaches the partition that knows its first attempt.
         let (level, key) = (QueueTopic::of_level(&self.broker, delay.level(now)), delay.key());
         let record = |message| {
@@ -162,6 +164,7 @@ impl QueueSession {
         };
         let records = request.messages.into_iter().map(record).collect::<Result<Vec<_>, BrokerError>>()?;
         check_schemas(&self.broker, queue.queue.topic, &records).await?;
+        self.broker.queues().note_delay(&queue.queue, delay.due()).await.map_err(broker_error)?;
         self.store(&level, records, stamp, Reservations::default()).await
     }
 

@@ -91,6 +91,8 @@ async fn keep_needed(calls: &CoordinatorCalls, copies: Vec<v1::Record>) -> Resul
         }
     }
     for (id, copies) in by_queue {
+        // Asked twice, because the queue can be deleted or brought back in between.
+        let was_deleted = calls.broker.queues().may_return(id);
         if let Some(name) = calls.broker.cluster().topic_name(id) {
             let queue = QueueTopic {
                 id,
@@ -100,6 +102,8 @@ async fn keep_needed(calls: &CoordinatorCalls, copies: Vec<v1::Record>) -> Resul
                 stream: None,
             };
             staying.extend(keep_needed_by(calls, &queue, copies).await?);
+        } else if was_deleted || calls.broker.queues().may_return(id) {
+            staying.extend(copies.first().map(|(first, _)| first.copy));
         }
     }
     Ok(staying.into_iter().min())

@@ -2,6 +2,7 @@
 
 mod alter;
 mod create;
+mod delete;
 mod describe;
 mod limits;
 mod list;
@@ -20,7 +21,6 @@ use highwater_client::Client;
 use serde_json::json;
 
 use crate::confirm::confirm;
-use crate::delete_by_name::delete_by_name;
 
 #[derive(Debug, Args)]
 #[command(arg_required_else_help = true)]
@@ -72,11 +72,12 @@ enum QueueCommand {
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
     /// Delete queues and all their messages
-    #[command(after_help = examples!("highwater queue delete emails"))]
-    Delete {
-        /// Names of the queues
-        #[arg(required = true, value_name = "QUEUE")]
-        queues: Vec<String>,
+    Delete(delete::DeleteArgs),
+    /// Bring a deleted queue back, with its messages, settings and bindings
+    #[command(after_help = examples!("highwater queue undelete emails"))]
+    Undelete {
+        /// Name that the queue had
+        queue: String,
     },
 }
 
@@ -112,10 +113,8 @@ pub async fn run(args: QueueArgs, client: &Client, format: OutputFormat) -> Resu
         QueueCommand::Purge(args) => purge(args, client, format).await,
         QueueCommand::Redrive(args) => redrive::run(args, client, format).await,
         QueueCommand::Policy(command) => policy::run(command, client, format).await,
-        QueueCommand::Delete { queues } => {
-            let delete = async |queue: &str| client.admin().delete_queue(queue).await;
-            delete_by_name("queue", "queue", queues, format, delete).await
-        }
+        QueueCommand::Delete(args) => delete::run(args, client, format).await,
+        QueueCommand::Undelete { queue } => delete::undo(&queue, client, format).await,
     }
 }
 

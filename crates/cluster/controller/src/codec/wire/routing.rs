@@ -11,7 +11,7 @@ pub(in crate::codec) struct ChangeRouting {
     /// Replicas of a new queue's topic.
     #[prost(uint64, repeated, tag = "2")]
     pub(in crate::codec) replicas: Vec<u64>,
-    #[prost(oneof = "RoutingChange", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(oneof = "RoutingChange", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
     pub(in crate::codec) change: Option<RoutingChange>,
 }
 
@@ -46,6 +46,21 @@ pub(in crate::codec) enum RoutingChange {
     /// Added in feature level 21.
     #[prost(message, tag = "14")]
     DeleteIfUnused(DeleteIfUnused),
+    /// Added in feature level 22.
+    #[prost(message, tag = "15")]
+    NoteDelays(NoteDelays),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::codec) struct NoteDelays {
+    #[prost(string, tag = "1")]
+    pub(in crate::codec) name: String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(in crate::codec) topic: Vec<u8>,
+    #[prost(int64, tag = "3")]
+    pub(in crate::codec) until_ms: i64,
+    #[prost(int64, tag = "4")]
+    pub(in crate::codec) purged_at_ms: i64,
 }
 
 /// Settings for several queues. Added in feature level 11.
@@ -113,7 +128,8 @@ pub(in crate::codec) struct DeleteIfUnused {
     pub(in crate::codec) topic: Vec<u8>,
     #[prost(uint64, tag = "3")]
     pub(in crate::codec) epoch: u64,
-    /// 1 announces the deletion, 2 cancels it, and 3 carries it out.
+    /// 1 announces the deletion, 2 cancels it, and 3 carries it out. From feature level 22 on, 4 announces it for an
+    /// empty queue, and 5 carries it out for any queue.
     #[prost(uint32, tag = "4")]
     pub(in crate::codec) step: u32,
 }
@@ -219,6 +235,13 @@ pub(in crate::codec) struct Queue {
     /// Added in feature level 21.
     #[prost(uint64, tag = "28")]
     pub(in crate::codec) deletion_epoch: u64,
+    /// Added in feature level 22, like the fields up to 31.
+    #[prost(bool, tag = "29")]
+    pub(in crate::codec) is_deleted_if_empty: bool,
+    #[prost(int64, tag = "30")]
+    pub(in crate::codec) delayed_until_ms: i64,
+    #[prost(int64, tag = "31")]
+    pub(in crate::codec) purged_at_ms: i64,
 }
 
 #[derive(Clone, PartialEq, Message)]

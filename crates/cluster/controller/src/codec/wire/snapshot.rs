@@ -160,4 +160,7 @@ pub(in crate::codec) struct DeletedTopic {
     /// Added in feature level 14.
     #[prost(message, optional, tag = "7")]
     pub(in crate::codec) restorable: Option<Topic>,
+    /// Added in feature level 22. The host of the topic's queue, with only this queue and its bindings.
+    #[prost(message, optional, tag = "8")]
+    pub(in crate::codec) queue: Option<super::Host>,
 }

@@ -62,7 +62,7 @@ fn contents(topic: &v1::TopicDescription) -> String {
         if known.len() < topic.partitions.len() { ", plus those of unavailable partitions" } else { "" };
     let queue = match topic.queue.as_str() {
         "" => String::new(),
-        queue => format!(", and the queue {}, which cannot be brought back", escaped(queue)),
+        queue => format!(", and the queue {}", escaped(queue)),
     };
     format!(
         "  {}: {} with up to {} ({}){unknown}{transaction}{queue}",
