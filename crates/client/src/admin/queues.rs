@@ -58,7 +58,7 @@ impl NewQueue {
     }
 
     /// Sets the maximum number of messages that wait for a consumer. By default, a queue above this limit rejects its
-    /// oldest messages; see [`NewQueue::overflow`].
+    /// new messages; see [`NewQueue::overflow`].
     pub fn max_messages(mut self, messages: u64) -> Self {
         self.request.max_messages = Some(messages);
         self

@@ -147,3 +147,19 @@ async fn a_deleted_queue_returns_with_exactly_its_unfinished_messages() {
     }
     assert_eq!(left, ["waiting", "delayed"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_maximum_length_refuses_new_messages_by_default() {
+    for is_altered in [true, false] {
+        let mut scene = Scene::new().await;
+        scene
+            .create(v1::CreateQueueRequest { max_messages: (!is_altered).then_some(1), ..Default::default() })
+            .await;
+        let alter =
+            v1::AlterQueueRequest { name: JOBS.to_owned(), max_messages: Some(1), ..Default::default() };
+        scene.queues.alter_queue(alter).await.expect("altered");
+        scene.put("first", 0).await.expect("confirmed");
+        assert_eq!(scene.put("second", 0).await.unwrap_err().code(), tonic::Code::ResourceExhausted);
+        assert_eq!(scene.finish(JOBS).await.as_deref(), Some("first"));
+    }
+}

@@ -4,7 +4,7 @@ use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, QueueError};
 use highwater_gateway::to;
 use highwater_proto::v1;
-use highwater_routing::{DEFAULT_EXCHANGE, QueueOptions, QueueProperties, RoutingError};
+use highwater_routing::{DEFAULT_EXCHANGE, Overflow, QueueOptions, QueueProperties, RoutingError};
 
 use super::broker_error;
 use super::settings::{self, SettingsChange};
@@ -19,7 +19,17 @@ impl QueueSession {
         Box::pin(async move {
             self.check_queue(to::CreateTopic, &request.name)?;
             self.check_dead_letter_queue(&request.name, &request.dead_letter_queue)?;
-            let properties = durable(settings::of_new(&request)?);
+            let mut options = settings::of_new(&request)?;
+            // A request that names no overflow also accepts a queue that was created to drop.
+            let drops = |known: &QueueOptions| known.overflow == Overflow::DropHead;
+            if request.overflow() == v1::QueueOverflow::Unspecified
+                && self.queues().known_queue(&request.name).is_some_and(|known| {
+                    drops(known.queue.properties.declared.as_deref().unwrap_or(known.queue.own_options()))
+                })
+            {
+                options.overflow = Overflow::DropHead;
+            }
+            let properties = durable(options);
             self.prepare_dead_letter_queue(&request.name, &request.dead_letter_queue).await?;
             let (created, is_new) =
                 self.declare_checked(&request.name, properties).await.map_err(broker_error)?;

@@ -26,7 +26,8 @@ impl QueueSession {
                 messages_max: policy.max_messages,
                 bytes_max: policy.max_bytes,
                 delivery_limit: policy.delivery_limit,
-                overflow: settings::overflow(policy.overflow)?,
+                overflow: settings::overflow(policy.overflow)?
+                    .or(settings::default_overflow(policy.max_messages, policy.max_bytes)),
                 ..PolicySettings::default()
             };
             let (exchange, target) = settings::dead_letter_target(&policy.dead_letter_queue);

@@ -29,11 +29,19 @@ pub(super) fn of_new(request: &v1::CreateQueueRequest) -> Result<QueueOptions, B
         message_ttl_ms: request.message_ttl_ms,
         messages_max: request.max_messages,
         bytes_max: request.max_bytes,
-        overflow: overflow(request.overflow)?.unwrap_or_default(),
+        overflow: overflow(request.overflow)?
+            .or(default_overflow(request.max_messages, request.max_bytes))
+            .unwrap_or_default(),
         ..QueueOptions::default()
     };
     set_dead_letter_queue(&mut settings, &request.dead_letter_queue);
     Ok(settings)
+}
+
+/// A maximum length refuses new messages, unless the user asks for dropping confirmed ones. A queue without one keeps
+/// RabbitMQ's default, so that RabbitMQ's clients can declare it too.
+pub(super) fn default_overflow(messages_max: Option<u64>, bytes_max: Option<u64>) -> Option<Overflow> {
+    messages_max.or(bytes_max).map(|_| Overflow::RejectPublish)
 }
 
 /// The reverse of [`of_new`]. `may_show` tells whether the client may know of another queue.
@@ -99,6 +107,9 @@ impl SettingsChange {
     pub(super) fn apply(&self, settings: &mut QueueOptions) {
         let request = &self.request;
         let is_removed = |limit: v1::QueueLimit| request.remove_limits.contains(&limit.into());
+        if settings.messages_max.or(settings.bytes_max).is_none() && settings.overflow == Overflow::default() {
+            settings.overflow = default_overflow(request.max_messages, request.max_bytes).unwrap_or_default();
+        }
         change(&mut settings.delivery_limit, request.delivery_limit, is_removed(v1::QueueLimit::Deliveries));
         change(&mut settings.message_ttl_ms, request.message_ttl_ms, is_removed(v1::QueueLimit::MessageTtl));
         change(&mut settings.messages_max, request.max_messages, is_removed(v1::QueueLimit::Messages));

@@ -16,7 +16,6 @@ pub(super) const RESOURCES: [(&str, ResourceKind); 5] = [
     ("subject", ResourceKind::Subject),
     ("cluster", ResourceKind::Cluster),
 ];
-/// The first is the default.
 pub(super) const OVERFLOWS: [(&str, QueueOverflow); 3] = [
     ("drop-oldest", QueueOverflow::DropOldest),
     ("reject-new", QueueOverflow::RejectNew),
@@ -89,10 +88,21 @@ impl Rule {
     }
 }
 
+pub(super) fn has_length_limit(queue: &CreateQueueRequest) -> bool {
+    queue.max_messages.or(queue.max_bytes).is_some()
+}
+
+/// Returns the overflow that the cluster gives a new queue.
+pub(super) fn default_overflow(queue: &CreateQueueRequest) -> QueueOverflow {
+    if has_length_limit(queue) { QueueOverflow::RejectNew } else { QueueOverflow::DropOldest }
+}
+
 /// Returns the keys of a queue with their values as a file has them. `None` is the default.
 pub(super) fn queue_settings(queue: &CreateQueueRequest) -> [(&'static str, Option<String>); 9] {
     let text = |text: &str| (!text.is_empty()).then(|| text.to_owned());
-    let overflow = OVERFLOWS[1..].iter().find(|(_, overflow)| *overflow == queue.overflow());
+    let overflow = OVERFLOWS
+        .iter()
+        .find(|(_, overflow)| *overflow == queue.overflow() && *overflow != default_overflow(queue));
     [
         ("dead_letter_queue", text(&queue.dead_letter_queue)),
         ("delivery_limit", queue.delivery_limit.map(|limit| limit.to_string())),

@@ -18,8 +18,8 @@ use highwater_types::{ConfigOverrides, TopicName};
 use super::document::{Document, Field, Place, Problem};
 use super::files::{Files, contents};
 use super::objects::{
-    Limits, Listed, OVERFLOWS, Objects, RESOURCES, Rule, Topic, User, has_routing_length, is_queue_name,
-    may_take_dead_letters,
+    Limits, Listed, OVERFLOWS, Objects, RESOURCES, Rule, Topic, User, default_overflow, has_routing_length,
+    is_queue_name, may_take_dead_letters,
 };
 use crate::commands::acl::access_rule;
 
@@ -176,19 +176,21 @@ fn queue(field: Field<'_>) -> CreateQueueRequest {
             |text: &str| text == "routing-key" || text.strip_prefix("header:").is_some_and(has_routing_length);
         field.parse("routing-key or header:NAME", |text| is_source(text).then(|| text.to_owned()))
     });
-    CreateQueueRequest {
+    let mut queue = CreateQueueRequest {
         name: field.key.to_owned(),
         dead_letter_queue: target.unwrap_or_default(),
         delivery_limit: delivery_limit.and_then(|field| number(field, 0, u32::MAX)),
         message_ttl_ms: ttl.and_then(|field| milliseconds(field, 0)),
         max_messages: messages.and_then(|field| number(field, 0, u64::MAX)),
         max_bytes: bytes.and_then(size),
-        overflow: overflow.unwrap_or(OVERFLOWS[0]).1.into(),
+        overflow: 0,
         max_priority: priority.and_then(|field| number(field, 1, u8::MAX.into())),
         order_by: order_by.unwrap_or_default(),
         expires_ms: expires.and_then(|field| milliseconds(field, 1)),
         virtual_host: String::new(),
-    }
+    };
+    queue.set_overflow(overflow.map_or(default_overflow(&queue), |(_, overflow)| overflow));
+    queue
 }
 
 /// `directory` is that of the file.

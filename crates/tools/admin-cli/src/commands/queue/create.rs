@@ -37,9 +37,9 @@ pub(crate) struct CreateArgs {
     /// Maximum total size of the messages that wait for a consumer (for example, 1GiB)
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     max_bytes: Option<u64>,
-    /// What happens when the queue exceeds its maximum length
-    #[arg(long, value_enum, default_value_t = Overflow::DropOldest)]
-    overflow: Overflow,
+    /// What happens when the queue exceeds its maximum length [default: reject-new]
+    #[arg(long, value_enum)]
+    overflow: Option<Overflow>,
     /// Deliver messages with a higher priority first. Priorities range from 0 to this number
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     max_priority: Option<u8>,
@@ -55,7 +55,10 @@ pub(crate) struct CreateArgs {
 pub(super) async fn run(args: CreateArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let CreateArgs { queue, dead_letter_queue, delivery_limit, message_ttl, .. } = args;
     let CreateArgs { max_messages, max_bytes, overflow, max_priority, expires, .. } = args;
-    let mut new = NewQueue::new(&queue).overflow(overflow.into());
+    let mut new = NewQueue::new(&queue);
+    if let Some(overflow) = overflow {
+        new = new.overflow(overflow.into());
+    }
     if let Some(name) = &dead_letter_queue {
         new = new.dead_letter_queue(name);
     }

@@ -8,7 +8,7 @@ use super::{Plan, Scope, is_tighter};
 use crate::commands::apply::change::{Action, Change, Step};
 use crate::commands::apply::current::Current;
 use crate::commands::apply::document::Place;
-use crate::commands::apply::objects::{Listed, Objects, queue_settings};
+use crate::commands::apply::objects::{Listed, Objects, has_length_limit, queue_settings};
 
 /// The settings that a queue keeps for life.
 const FIXED: [&str; 3] = ["max_priority", "order_by", "expires"];
@@ -144,8 +144,10 @@ fn alter(change: &mut Change, old: &CreateQueueRequest, new: &CreateQueueRequest
         || is_tighter(dropping(old, old.max_bytes), dropping(new, new.max_bytes));
     change.warn_if(is_shorter, "a lower maximum length drops messages");
     // The limit may come from a policy, which the queue's own settings do not show.
-    let starts_dropping =
-        old.overflow() != QueueOverflow::DropOldest && new.overflow() == QueueOverflow::DropOldest;
+    let is_limit_removed = has_length_limit(old) && !has_length_limit(new);
+    let starts_dropping = !is_limit_removed
+        && old.overflow() != QueueOverflow::DropOldest
+        && new.overflow() == QueueOverflow::DropOldest;
     change.warn_if(
         starts_dropping && !is_shorter,
         "it may now drop its oldest messages, also for a policy's limit",
