@@ -18,7 +18,7 @@ pub use linux::*;
 pub use portable::*;
 pub use posix::{
     TerminalSize, accept_ipv4_too, effective_user_id, enable_keepalive, process_exists, terminal_size,
-    thread_cpu_time,
+    thread_cpu_time, unread_in_pipe,
 };
 
 /// Whether this module exports the portable functions. A test of what only Linux can do has to ask.

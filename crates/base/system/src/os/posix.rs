@@ -4,7 +4,8 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
-use rustix::io::Errno;
+use rustix::fs::{FileType, fstat};
+use rustix::io::{Errno, ioctl_fionread};
 use rustix::net::sockopt;
 use rustix::process::{Pid, geteuid, test_kill_process};
 use rustix::termios::tcgetwinsize;
@@ -23,6 +24,12 @@ pub struct TerminalSize {
 pub fn terminal_size(terminal: BorrowedFd<'_>) -> Option<TerminalSize> {
     let size = tcgetwinsize(terminal).ok()?;
     Some(TerminalSize { columns: size.ws_col.into(), rows: size.ws_row.into() })
+}
+
+/// Returns the number of bytes in a pipe that its reader has not read, or `None` if this is no pipe.
+pub fn unread_in_pipe(pipe: BorrowedFd<'_>) -> Option<u64> {
+    let is_pipe = FileType::from_raw_mode(fstat(pipe).ok()?.st_mode) == FileType::Fifo;
+    if is_pipe { ioctl_fionread(pipe).ok() } else { None }
 }
 
 /// Returns the user whose permissions this process has.

@@ -4,9 +4,15 @@
 use std::future::pending;
 use std::io;
 use std::os::fd::AsFd as _;
+use std::time::Duration;
 
 use highwater_system::os;
 use tokio::net::unix::pipe::Sender;
+use tokio::time::{Instant, timeout};
+
+/// No event tells that a pipe is empty. A reader that waits needs some microseconds, and a timer takes a millisecond.
+const EAGER_TIME: Duration = Duration::from_micros(300);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(50);
 
 /// Notices that the reader of stdout is gone, even while nothing is written.
 #[derive(Debug)]
@@ -23,6 +29,21 @@ impl StdoutWatch {
         // Use the unchecked constructor, because the checked one would make stdout non-blocking for all
         // processes that share it.
         Self { stdout: stdout.and_then(Sender::from_owned_fd_unchecked).ok() }
+    }
+
+    /// Waits until the reader of a pipe has read all that was written. Returns `false` if it closes the pipe before
+    /// that. Cancel-safe.
+    pub async fn drained(&self) -> bool {
+        let is_drained = || os::unread_in_pipe(io::stdout().as_fd()).is_none_or(|unread| unread == 0);
+        let began = Instant::now();
+        while !is_drained() {
+            if began.elapsed() < EAGER_TIME {
+                std::thread::yield_now();
+            } else if timeout((began.elapsed() / 10).min(POLL_INTERVAL_MAX), self.closed()).await.is_ok() {
+                return is_drained();
+            }
+        }
+        true
     }
 
     /// Waits until the reader closes the pipe. Cancel-safe.

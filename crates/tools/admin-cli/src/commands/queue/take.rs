@@ -1,5 +1,6 @@
 //! `highwater queue take`: takes messages from a queue and prints them. A message is removed from the queue after it was
-//! printed, so a failure can repeat a message but never lose it.
+//! printed, so a failure can repeat a message but never lose it. A pipe gets one message at a time, which is removed once
+//! the reader has read it. The pipe's buffer would otherwise take thousands, and lose them with its reader.
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
@@ -52,7 +53,7 @@ pub(super) async fn run(args: TakeArgs, client: &Client, format: OutputFormat) -
     let mut consumer = client.queue(&queue).consumer(if count.is_some() { 1 } else { CAPACITY });
     let (mut interrupt, stdout) = (Interrupt::start()?, StdoutWatch::start());
     let mut finishing: JoinSet<Result<(), ClientError>> = JoinSet::new();
-    let mut taken = 0;
+    let (mut taken, mut outcome) = (0, Ok(()));
     loop {
         let next = async {
             loop {
@@ -67,7 +68,10 @@ pub(super) async fn run(args: TakeArgs, client: &Client, format: OutputFormat) -
         let held = tokio::select! {
             biased;
             () = interrupt.wait() => break,
-            () = stdout.closed() => return Err(CliError::OutputClosed),
+            () = stdout.closed() => {
+                outcome = Err(CliError::OutputClosed);
+                break;
+            }
             next = next => match next? {
                 Some(held) => held,
                 None => break,
@@ -83,7 +87,16 @@ pub(super) async fn run(args: TakeArgs, client: &Client, format: OutputFormat) -
                 continue;
             }
         };
-        print(&held.message, format)?;
+        outcome = print(&held.message, format);
+        let is_read = outcome.is_ok()
+            && tokio::select! {
+                biased;
+                is_read = stdout.drained() => is_read,
+                () = interrupt.wait() => false,
+            };
+        if !is_read {
+            break;
+        }
         taken += 1;
         if count == Some(taken) {
             return finish_last(consumer, held).await;
@@ -93,7 +106,8 @@ pub(super) async fn run(args: TakeArgs, client: &Client, format: OutputFormat) -
     while let Some(finished) = finishing.join_next().await {
         finished.unwrap_or(Err(ClientError::Closed))?;
     }
-    Ok(consumer.close().await?)
+    consumer.close().await?;
+    outcome
 }
 
 /// Finishes the last message. First ends the consumer, so that it gets no further message.
