@@ -6,7 +6,10 @@ use highwater_gateway::{AlterTopic, SettingChanges, TopicRef, to};
 use highwater_kafka_wire::ErrorCode as Kafka;
 use highwater_kafka_wire::messages::{alter_configs as full, incremental_alter_configs as incremental};
 use highwater_types::ConfigOverrides;
-use highwater_types::topic_config::{Setting, setting_of_broker_name};
+use highwater_types::dynamic_settings::CLUSTER_SETTINGS;
+use highwater_types::topic_config::{
+    DELETION_PROTECTION, KEYED, SCHEMA_SETTINGS, Setting, setting_of_broker_name,
+};
 
 use crate::config_entry::is_list;
 use crate::describe_configs::resource_type;
@@ -125,7 +128,8 @@ impl Handler {
     }
 }
 
-/// Returns the changes that replace all overrides with `configs`.
+/// Returns the changes that replace all overrides with `configs`. Kafka's tools know nothing of Highwater's own
+/// settings, so omitting one does not ask for its removal.
 fn replace(
     overrides: &ConfigOverrides,
     configs: Vec<full::AlterableConfig>,
@@ -135,8 +139,14 @@ fn replace(
         let value = value.ok_or_else(|| without_value(&name))?;
         set.insert(name, value);
     }
-    let reset = overrides.keys().filter(|name| !set.contains_key(*name)).cloned().collect();
+    let reset = overrides.keys().filter(|name| !set.contains_key(*name) && !is_own(name)).cloned().collect();
     Ok(SettingChanges { set, reset })
+}
+
+/// Returns whether Kafka has no setting of this name.
+fn is_own(name: &str) -> bool {
+    [DELETION_PROTECTION, KEYED.name, "durability"].contains(&name)
+        || SCHEMA_SETTINGS.iter().chain(CLUSTER_SETTINGS).any(|setting| setting.name == name)
 }
 
 /// Converts the requested operations into changes to the overrides.
@@ -224,6 +234,16 @@ fn without_value(name: &str) -> Rejection {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_replacement_keeps_highwaters_own_settings_unless_it_names_them() {
+        let names =
+            ["deletion.protection", "keyed", "value.schema.validation", "backup.enable", "retention.ms"];
+        let current = names.map(|name| (name.to_owned(), "1".to_owned())).into();
+        let config = full::AlterableConfig { name: "keyed".to_owned(), value: Some("false".to_owned()) };
+        let changes = replace(&current, vec![config]).expect("valid");
+        assert_eq!((changes.set["keyed"].as_str(), changes.reset), ("false", vec!["retention.ms".to_owned()]));
+    }
 
     fn overrides(pairs: &[(&str, &str)]) -> ConfigOverrides {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
