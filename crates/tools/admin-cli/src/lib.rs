@@ -12,6 +12,7 @@ pub mod commands;
 pub mod confirm;
 mod delete_by_name;
 mod secret_option;
+mod shorter_retention;
 mod standby;
 mod views;
 mod wait;

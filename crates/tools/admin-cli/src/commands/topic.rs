@@ -93,7 +93,7 @@ fn pending_note(partitions: u32) -> String {
     }
 }
 
-fn is_keyed(topic: &v1::TopicDescription) -> bool {
+pub(crate) fn is_keyed(topic: &v1::TopicDescription) -> bool {
     topic.configs.iter().any(|config| config.name == KEYED.name && config.value == "true")
 }
 

@@ -8,6 +8,8 @@ use highwater_cli::output::{Screen, print_json, print_text};
 use highwater_client::{Client, v1};
 use serde_json::json;
 
+use crate::confirm::is_typed;
+use crate::shorter_retention::{SettingChanges, confirm_for_cluster};
 use crate::views::{config_table, configs_json};
 
 #[derive(Debug, Args)]
@@ -24,6 +26,9 @@ pub struct SetArgs {
     /// Reset a setting to its default; may be repeated
     #[arg(long, group = "change", value_name = "NAME")]
     reset: Vec<String>,
+    /// Do not ask for confirmation if a shorter retention deletes records
+    #[arg(long)]
+    yes: bool,
 }
 
 pub async fn show(client: &Client, format: OutputFormat) -> Result<(), CliError> {
@@ -35,6 +40,9 @@ pub async fn show(client: &Client, format: OutputFormat) -> Result<(), CliError>
 }
 
 pub async fn set(args: SetArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+    if is_typed() && !args.yes {
+        confirm_for_cluster(&client.admin(), SettingChanges { set: &args.set, reset: &args.reset }).await?;
+    }
     let request = v1::AlterClusterSettingsRequest { set: args.set.into_iter().collect(), reset: args.reset };
     let altered = client.admin().alter_cluster_settings(request).await?;
     match format {

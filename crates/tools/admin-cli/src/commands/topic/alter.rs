@@ -9,7 +9,8 @@ use highwater_client::{Client, v1};
 use serde_json::json;
 
 use super::{is_keyed, warn_of_expiring_keys};
-use crate::confirm::warn_before;
+use crate::confirm::{is_typed, warn_before};
+use crate::shorter_retention::{SettingChanges, confirm_for_topic};
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
@@ -26,11 +27,17 @@ pub struct AlterArgs {
     /// Reset a config to its default; may be repeated
     #[arg(long, group = "change", value_name = "NAME")]
     reset: Vec<String>,
+    /// Do not ask for confirmation if a shorter retention deletes records
+    #[arg(long)]
+    yes: bool,
 }
 
 pub(super) async fn run(args: AlterArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     warn_of_expiring_keys(&args.set);
-    if let Some(loss) = loss_of_history(&args) {
+    let changes = SettingChanges { set: &args.set, reset: &args.reset };
+    let is_confirmed =
+        args.yes || (is_typed() && confirm_for_topic(&client.admin(), &args.name, changes).await?);
+    if let Some(loss) = loss_of_history(&args).filter(|_| !is_confirmed) {
         // A released script must still run, also if its user may not describe the topic.
         let topic = client.admin().describe_topic(&args.name, false).await;
         if topic.is_ok_and(|topic| is_keyed(&topic)) {
