@@ -55,7 +55,7 @@ pub(crate) fn because(reason: MoveReason) -> &'static str {
     match reason {
         MoveReason::Drain => "off a node that is being drained",
         MoveReason::DeadNode => "off a node that has not answered for a long time",
-        MoveReason::InternalTopic => "to give an internal topic more replicas",
+        MoveReason::Growth => "to give a topic more replicas",
         MoveReason::FullDisk => "off a disk that is full or nearly full",
         MoveReason::Racks => "to spread their replicas over racks",
         MoveReason::ReplicaCount => "to even out the number of replicas per node",

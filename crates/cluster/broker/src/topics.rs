@@ -110,6 +110,9 @@ impl Topics {
             placement,
             overrides: request.configs,
             internal,
+            is_default_factor: !is_placed
+                && request.replication_factor.or(self.defaults.replication_factor).is_none()
+                && image.has_level(FeatureLevel::GROWING_FACTORS),
             at: self.clock.latest(),
         };
         if request.validate_only {

@@ -130,6 +130,8 @@ pub enum MetadataCommand {
         /// Whether the topic is internal to the cluster. True if and only if the topic is named `__groups` or
         /// its name starts with `__highwater_`.
         internal: bool,
+        /// Whether the replication factor is the default, which grows with the cluster.
+        is_default_factor: bool,
         /// Creation time, by the proposer's clock.
         at: TimestampMs,
     },
@@ -329,6 +331,7 @@ impl MetadataCommand {
     /// the feature level requires only level 1.
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
+            Self::CreateTopic { is_default_factor: true, .. } => FeatureLevel::GROWING_FACTORS,
             Self::ClusterBorn { .. }
             | Self::RegisterNode { .. }
             | Self::RaiseFeatureLevel { .. }

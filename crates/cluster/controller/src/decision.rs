@@ -122,10 +122,18 @@ pub(crate) fn decide(image: &MetadataImage, command: &MetadataCommand) -> Result
         MetadataCommand::RemoveNode { node, incarnation, counted_on, at } => {
             remove_node::remove(image, *node, *incarnation, counted_on, *at)
         }
-        MetadataCommand::CreateTopic { topic, name, placement, overrides, internal, at } => {
+        MetadataCommand::CreateTopic { topic, name, placement, overrides, internal, is_default_factor, at } => {
             create_topic::create(
                 image,
-                create_topic::NewTopic { id: *topic, name, placement, overrides, internal: *internal, at: *at },
+                create_topic::NewTopic {
+                    id: *topic,
+                    name,
+                    placement,
+                    overrides,
+                    internal: *internal,
+                    is_default_factor: Some(*is_default_factor),
+                    at: *at,
+                },
             )
         }
         MetadataCommand::AlterTopicConfigs { topic, changes } => {

@@ -80,4 +80,4 @@ pub use restore_time::RestoreTime;
 pub use retired_incarnations::{RetiredIncarnation, RetiredIncarnations};
 pub use settings::{ChangedDefaults, SettingsRecords, SettingsScope};
 pub use state::{Applied, MetadataState};
-pub use topic::TopicRecord;
+pub use topic::{DEFAULT_REPLICAS, TopicRecord};

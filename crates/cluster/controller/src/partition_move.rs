@@ -21,8 +21,8 @@ pub enum MoveReason {
     Drain,
     /// Its node has not answered for a long time.
     DeadNode,
-    /// An internal topic has fewer replicas than the cluster can give it.
-    InternalTopic,
+    /// A topic has fewer replicas than the default, only because the cluster was smaller.
+    Growth,
     /// The disk of its node is full or nearly full.
     FullDisk,
     /// It shares a rack with another replica of its partition.

@@ -47,7 +47,11 @@ pub fn plan_cluster_restore(
     ]);
     for topic in saved.topics() {
         let (placement, overrides) = &restored_topic(&planned, saved, topic, seed)?;
+        // A topic that gets fewer replicas than it had gets them back when the cluster grows.
+        let is_reduced =
+            placement.first().is_some_and(|replicas| replicas.len() < topic.replication_factor() as usize);
         let new = NewTopic {
+            is_default_factor: Some(topic.awaits_nodes || is_reduced),
             id: topic.id,
             name: topic.name.as_str(),
             placement,

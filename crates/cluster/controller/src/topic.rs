@@ -7,6 +7,10 @@ use crate::RestoredFrom;
 use crate::error::MetadataError;
 use crate::partition::{PartitionPhase, PartitionRecord};
 
+/// The default replication factor in a cluster that is large enough. With three replicas, a partition stays available if
+/// one node fails. A topic never grows to two, because its writes would need both.
+pub const DEFAULT_REPLICAS: u32 = 3;
+
 /// An existing topic. A topic that is deleted and re-created gets a new id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicRecord {
@@ -23,6 +27,8 @@ pub struct TopicRecord {
     pub partitions: Vec<PartitionRecord>,
     /// The count before each addition of partitions, ascending. Lacks the additions below feature level 20.
     pub earlier_partition_counts: Vec<u32>,
+    /// Whether it has fewer than [`DEFAULT_REPLICAS`] only because the cluster was too small. The balancer adds the rest.
+    pub awaits_nodes: bool,
     /// Creation time, by the proposer's clock.
     pub created_at: TimestampMs,
     /// `None` unless the topic comes from a backup.

@@ -67,7 +67,15 @@ fn names_that_are_taken_colliding_reserved_or_invalid_are_refused() {
     for (name, internal) in [("__groups", false), ("groups", true)] {
         let name = name.to_owned();
         let (placement, overrides) = (placement.clone(), overrides.clone());
-        let command = MetadataCommand::CreateTopic { topic, name, placement, overrides, internal, at };
+        let command = MetadataCommand::CreateTopic {
+            topic,
+            name,
+            placement,
+            overrides,
+            internal,
+            is_default_factor: false,
+            at,
+        };
         let refused = refuse(&mut state, &command);
         assert!(matches!(refused, MetadataError::ReservedTopicName { .. }));
     }

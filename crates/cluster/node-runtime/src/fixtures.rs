@@ -33,6 +33,7 @@ pub(crate) fn metadata() -> MetadataState {
         placement: vec![vec![NodeId(1), NodeId(2), NodeId(3)]; 2],
         overrides: BTreeMap::new(),
         internal: false,
+        is_default_factor: false,
         at: AT,
     };
     state.apply(&create).result.expect("created");

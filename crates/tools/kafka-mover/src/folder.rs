@@ -110,6 +110,7 @@ impl Folder {
                 placement: vec![vec![ONLY_NODE]; topic.partitions.len()],
                 overrides: topic.settings.clone(),
                 internal: false,
+                is_default_factor: false,
                 at,
             };
             problems.extend(state.apply(&create).result.err().map(|error| format!("{name}: {error}")));

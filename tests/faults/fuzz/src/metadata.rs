@@ -36,6 +36,7 @@ pub fn command_seeds() -> Vec<Vec<u8>> {
         placement: vec![vec![NodeId(1)], vec![NodeId(1)]],
         overrides: [("segment.bytes".to_owned(), "65536".to_owned())].into(),
         internal: false,
+        is_default_factor: false,
         at: TimestampMs(1_700_000_000_000),
     };
     let delete = MetadataCommand::DeleteTopic { topic, at: TimestampMs(1_700_000_000_001) };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_controller::{MetadataImage, NodeMode};
+use highwater_controller::{DEFAULT_REPLICAS, MetadataImage, NodeMode};
 use highwater_node_runtime::error::BrokerError;
 use highwater_node_runtime::options::BrokerOptions;
 use highwater_types::ErrorCode;
@@ -10,8 +10,6 @@ use tokio::time::timeout;
 
 use super::Topics;
 
-/// Upper limit for the default replication factor.
-const DEFAULT_REPLICATION_FACTOR_MAX: u32 = 3;
 /// Nodes that are started together join within this time, and clients wait longer for their answer.
 const FIRST_VOTERS_WAIT: Duration = Duration::from_secs(10);
 
@@ -19,8 +17,8 @@ const FIRST_VOTERS_WAIT: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TopicDefaults {
     pub(super) partitions: u32,
-    /// `None` means the number of nodes, up to [`DEFAULT_REPLICATION_FACTOR_MAX`].
-    replication_factor: Option<u32>,
+    /// `None` means the number of nodes, up to [`DEFAULT_REPLICAS`].
+    pub(super) replication_factor: Option<u32>,
 }
 
 impl TopicDefaults {
@@ -37,11 +35,11 @@ impl Topics {
     }
 
     /// Refuses a topic that needs first voters which have not joined yet. With the default replication factor, it would
-    /// otherwise have too few replicas for good.
+    /// otherwise have too few replicas at first.
     pub(super) fn check_first_voters(&self, requested: Option<u32>) -> Result<(), BrokerError> {
         let image = self.cluster.image();
         let (joined, missing) = (image.nodes().count(), self.cluster.awaited_first_node(&image));
-        let wanted = requested.or(self.defaults.replication_factor).unwrap_or(DEFAULT_REPLICATION_FACTOR_MAX);
+        let wanted = requested.or(self.defaults.replication_factor).unwrap_or(DEFAULT_REPLICAS);
         let Some(node) = missing.filter(|_| joined < wanted as usize) else { return Ok(()) };
         let message = format!(
             "{node} has not joined yet, and would get no replica: start it and try \
@@ -61,9 +59,8 @@ impl Topics {
 }
 
 /// Returns the replication factor to use if neither the request nor the node's settings specify one: the number
-/// of nodes that are not draining, up to [`DEFAULT_REPLICATION_FACTOR_MAX`]. With three replicas, a partition
-/// stays available if one node fails.
+/// of nodes that are not draining, up to [`DEFAULT_REPLICAS`].
 fn default_replication_factor(image: &MetadataImage) -> u32 {
     let usable = image.nodes().filter(|node| node.mode != NodeMode::Draining).count();
-    u32::try_from(usable).unwrap_or(u32::MAX).clamp(1, DEFAULT_REPLICATION_FACTOR_MAX)
+    u32::try_from(usable).unwrap_or(u32::MAX).clamp(1, DEFAULT_REPLICAS)
 }

@@ -100,7 +100,8 @@ pub(super) fn write_change(change: &BackupChange) -> wire::ChangeBackup {
         } => {
             let topic = write_topic(&topic);
             let placement = write_placement(&placement);
-            let create = wire::CreateTopic { topic, name, placement, overrides, internal: false, at_ms: at.0 };
+            let create =
+                wire::CreateTopic { topic, name, placement, overrides, at_ms: at.0, ..Default::default() };
             let source = write_source(source);
             BackupKind::RestoreTopic(wire::RestoreTopic { create, source, earlier_partition_counts })
         }

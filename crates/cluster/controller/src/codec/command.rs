@@ -59,8 +59,8 @@ fn write_kind(command: &MetadataCommand) -> CommandKind {
         MetadataCommand::RemoveNode { node, incarnation, counted_on, at } => {
             membership::write_remove((*node, *incarnation), counted_on, *at)
         }
-        MetadataCommand::CreateTopic { topic, name, placement, overrides, internal, at } => {
-            topics::write_create(*topic, name, placement, overrides, *internal, *at)
+        MetadataCommand::CreateTopic { topic, name, placement, overrides, internal, is_default_factor, at } => {
+            topics::write_create(*topic, name, placement, overrides, *internal, *is_default_factor, *at)
         }
         MetadataCommand::AlterTopicConfigs { topic, changes } => topics::write_alter(*topic, changes),
         MetadataCommand::AddPartitions { topic, partitions_before, placement } => {

@@ -265,6 +265,7 @@ fn write_topic(topic: &TopicRecord, level: FeatureLevel) -> wire::Topic {
         overrides: topic.overrides.clone(),
         partitions: topic.partitions.iter().map(|partition| write_partition(partition, level)).collect(),
         earlier_partition_counts: topic.earlier_partition_counts.clone(),
+        awaits_nodes: topic.awaits_nodes,
         created_at_ms: topic.created_at.0,
         restored_from: topic.restored_from.map(backup::write_source),
     }
@@ -288,6 +289,7 @@ fn read_topic(
         config: TopicConfig::from_overrides(&topic.overrides)?,
         overrides: topic.overrides,
         earlier_partition_counts: topic.earlier_partition_counts,
+        awaits_nodes: topic.awaits_nodes,
         created_at: TimestampMs(topic.created_at_ms),
         restored_from: topic.restored_from.map(|source| backup::read_source(READER, &source)).transpose()?,
     };

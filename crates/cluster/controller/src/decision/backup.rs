@@ -56,7 +56,15 @@ pub(super) fn change(
             source,
             earlier_partition_counts,
         } => {
-            let new = NewTopic { id: *topic, name, placement, overrides, internal: false, at: *at };
+            let new = NewTopic {
+                id: *topic,
+                name,
+                placement,
+                overrides,
+                internal: false,
+                is_default_factor: None,
+                at: *at,
+            };
             effects = restore_topic(image, new, *source, earlier_partition_counts)?;
             let is_repeated = effects.is_empty();
             if !is_repeated {

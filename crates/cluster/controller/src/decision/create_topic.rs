@@ -14,8 +14,9 @@ use crate::cluster::FeatureLevel;
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
 use crate::image::MetadataImage;
+use crate::node::NodeMode;
 use crate::response::Outcome;
-use crate::topic::TopicRecord;
+use crate::topic::{DEFAULT_REPLICAS, TopicRecord};
 
 /// Arguments of a command that creates a topic.
 pub(crate) struct NewTopic<'a> {
@@ -24,6 +25,8 @@ pub(crate) struct NewTopic<'a> {
     pub(crate) placement: &'a [Vec<NodeId>],
     pub(crate) overrides: &'a ConfigOverrides,
     pub(crate) internal: bool,
+    /// `None` if no request names a factor, as for a queue or a restore. A replica on each node then counts as the default.
+    pub(crate) is_default_factor: Option<bool>,
     pub(crate) at: TimestampMs,
 }
 
@@ -42,6 +45,10 @@ pub(super) fn create(image: &MetadataImage, new: NewTopic<'_>) -> Result<Decisio
     check_name(image, &name, new.internal)?;
     let replicas = new.placement.first().map_or(0, Vec::len);
     let partitions = partitions::creating(image, 0, replicas, new.placement)?;
+    let usable_nodes = image.nodes().filter(|node| node.mode != NodeMode::Draining).count();
+    let awaits_nodes = new.is_default_factor.unwrap_or(replicas == usable_nodes)
+        && replicas < DEFAULT_REPLICAS as usize
+        && image.has_level(FeatureLevel::GROWING_FACTORS);
     let mut topic = TopicRecord {
         id: new.id,
         name,
@@ -49,6 +56,7 @@ pub(super) fn create(image: &MetadataImage, new: NewTopic<'_>) -> Result<Decisio
         config: TopicConfig::default(),
         partitions,
         earlier_partition_counts: Vec::new(),
+        awaits_nodes,
         created_at: new.at,
         restored_from: None,
     };

@@ -128,6 +128,9 @@ pub(super) fn reassign(
         changed.retarget(id, Arc::from(wanted.replicas.as_slice()), reason, at)?;
     }
     changed.check_factors(factors)?;
+    for topic in changed.topics.values_mut().filter(|topic| factors.contains_key(&topic.id)) {
+        topic.awaits_nodes = false;
+    }
     Ok(changed.decision())
 }
 

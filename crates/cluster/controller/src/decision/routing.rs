@@ -168,6 +168,7 @@ impl Draft {
                 placement: &[replicas.to_vec()],
                 overrides: &queue_topic::settings(&queue),
                 internal: false,
+                is_default_factor: None,
                 at: self.at,
             };
             // The topics of queues have other defaults, so the new topic must already belong to its queue.

@@ -343,6 +343,7 @@ mod tests {
         TopicRecord {
             restored_from: None,
             earlier_partition_counts: Vec::new(),
+            awaits_nodes: false,
             id: fixtures::id(0).topic,
             name: TopicName::new("orders").expect("a name"),
             overrides: ConfigOverrides::new(),

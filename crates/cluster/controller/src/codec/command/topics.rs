@@ -13,6 +13,7 @@ pub(super) fn write_create(
     placement: &[Vec<NodeId>],
     overrides: &ConfigOverrides,
     internal: bool,
+    is_default_factor: bool,
     at: TimestampMs,
 ) -> CommandKind {
     CommandKind::CreateTopic(wire::CreateTopic {
@@ -21,6 +22,7 @@ pub(super) fn write_create(
         placement: write_placement(placement),
         overrides: overrides.clone(),
         internal,
+        is_default_factor,
         at_ms: at.0,
     })
 }
@@ -32,6 +34,7 @@ pub(super) fn read_create(create: wire::CreateTopic) -> Result<MetadataCommand, 
         placement: read_placement(&create.placement),
         overrides: create.overrides,
         internal: create.internal,
+        is_default_factor: create.is_default_factor,
         at: TimestampMs(create.at_ms),
     })
 }

@@ -148,6 +148,9 @@ pub(in crate::codec) struct CreateTopic {
     pub(in crate::codec) internal: bool,
     #[prost(int64, tag = "6")]
     pub(in crate::codec) at_ms: i64,
+    /// Added in feature level 22.
+    #[prost(bool, tag = "7")]
+    pub(in crate::codec) is_default_factor: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

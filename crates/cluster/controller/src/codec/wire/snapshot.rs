@@ -99,6 +99,9 @@ pub(in crate::codec) struct Topic {
     /// Added in feature level 20.
     #[prost(uint32, repeated, tag = "7")]
     pub(in crate::codec) earlier_partition_counts: Vec<u32>,
+    /// Added in feature level 22.
+    #[prost(bool, tag = "8")]
+    pub(in crate::codec) awaits_nodes: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

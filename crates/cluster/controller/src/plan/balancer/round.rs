@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_types::disk_report;
@@ -19,10 +20,8 @@ use crate::plan::balance::{
 };
 use crate::plan::choose_target_node::Load;
 use crate::seeded_shuffle::shuffle;
-use crate::topic::TopicRecord;
+use crate::topic::{DEFAULT_REPLICAS, TopicRecord};
 
-/// Replicas that an internal topic gets. Two would be worse than one, because writes would need both.
-const INTERNAL_REPLICAS: u32 = 3;
 /// Nodes may differ by this fraction of their replicas. A few more replicas on a node are not worth a copy.
 const UNEVENNESS_DIVISOR: u32 = 10;
 
@@ -90,7 +89,7 @@ impl<'a> Round<'a> {
     pub(super) fn plan(mut self) -> BalancerPlan {
         let next = self
             .evacuate(NodeTrouble::Dead)
-            .or_else(|| self.replicate_internal_topic())
+            .or_else(|| self.grow_topic())
             .or_else(|| self.evacuate(NodeTrouble::DiskFull))
             .or_else(|| self.evacuate(NodeTrouble::DiskNearlyFull))
             .or_else(|| self.even_out());
@@ -179,32 +178,41 @@ impl<'a> Round<'a> {
         self.load.least_loaded_of(&record.replicas, Some(from), fits).ok_or(Obstacle::NoTarget(from))
     }
 
-    /// Adds replicas to an internal topic that was created while the cluster was smaller.
-    fn replicate_internal_topic(&mut self) -> Option<BalancerMoves> {
-        let image = self.image;
-        let can_grow = |topic: &TopicRecord| {
+    /// Adds replicas to a topic that was created while the cluster was smaller. Internal topics come first, and do not
+    /// wait for other moves, because all groups depend on them.
+    fn grow_topic(&self) -> Option<BalancerMoves> {
+        let can_grow = |topic: &&Arc<TopicRecord>| {
             let is_ready = |(index, record): (u32, &PartitionRecord)| {
                 !record.is_pinned
                     && self.is_healthy(PartitionId { topic: topic.id, index: PartitionIndex(index) }, record)
             };
-            topic.name.is_internal()
-                && topic.replication_factor() < INTERNAL_REPLICAS
-                && (0..).zip(&topic.partitions).all(is_ready)
+            topic.replication_factor() < DEFAULT_REPLICAS && (0..).zip(&topic.partitions).all(is_ready)
         };
-        let topic = image.topics().find(|topic| can_grow(topic))?;
+        if self.load.serving().count() < DEFAULT_REPLICAS as usize {
+            return None;
+        }
+        let internal = self.image.topics().filter(|topic| topic.name.is_internal());
+        let others = self.image.topics().filter(|topic| topic.awaits_nodes && self.room > 0);
+        internal.chain(others).filter(can_grow).find_map(|topic| self.add_replicas(topic))
+    }
+
+    fn add_replicas(&self, topic: &TopicRecord) -> Option<BalancerMoves> {
         let (mut load, mut moves) = (self.load.clone(), Vec::new());
-        for (id, _, record) in image.partitions().filter(|(id, ..)| id.topic == topic.id) {
+        let mut disks = Disks(self.disks.0.clone());
+        for (index, record) in (0..).map(PartitionIndex).zip(&topic.partitions) {
+            let id = PartitionId { topic: topic.id, index };
             let mut replicas = record.replicas.to_vec();
-            for _ in topic.replication_factor()..INTERNAL_REPLICAS {
+            for _ in topic.replication_factor()..DEFAULT_REPLICAS {
                 let to =
-                    load.least_loaded_of(&replicas, None, |to| self.disks.fits(to, self.size(id), self.limit))?;
+                    load.least_loaded_of(&replicas, None, |to| disks.fits(to, self.size(id), self.limit))?;
+                disks.add(to, self.size(id));
                 load.node_mut(to).replicas += 1;
                 replicas.push(to);
             }
             moves.push(PartitionMove { partition: id, replicas, replicas_before: record.replicas.to_vec() });
         }
-        let replication_factors = [(topic.id, INTERNAL_REPLICAS)].into();
-        Some(BalancerMoves { reason: MoveReason::InternalTopic, moves, replication_factors })
+        let replication_factors = [(topic.id, DEFAULT_REPLICAS)].into();
+        Some(BalancerMoves { reason: MoveReason::Growth, moves, replication_factors })
     }
 
     /// Improves racks, then the counts of replicas, then those of leaders. None of this is urgent, so it waits while a node is
