@@ -183,4 +183,6 @@ pub struct CommittedOffset {
     pub metadata: String,
     /// Commit time, by the coordinator's wall clock.
     pub committed_at: TimestampMs,
+    /// Whether a member has committed it with Kafka's consumer protocol (KIP-848). It then expires as in Kafka.
+    pub is_of_kafka_member: bool,
 }

@@ -1,6 +1,7 @@
 //! The coordinator's view of the cluster's topics.
 
 use std::fmt::Debug;
+use std::time::Duration;
 
 use highwater_types::{TopicId, TopicName};
 
@@ -31,6 +32,11 @@ pub trait TopicCatalog: Debug {
     /// Returns the rules of the queue whose messages are in this topic, or `None` if there is no such queue.
     fn queue_rules(&self, _topic: TopicId) -> Option<QueueRules> {
         None
+    }
+
+    /// Returns for how long a topic keeps a record, or `Duration::MAX` if no time limits that.
+    fn retention(&self, _topic: TopicId) -> Duration {
+        Duration::ZERO
     }
 
     /// Returns the timeouts that are set for a group.

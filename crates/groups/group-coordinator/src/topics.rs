@@ -73,6 +73,10 @@ impl TopicCatalog for CatalogWithGroupTopics {
         self.catalog.timeouts(group)
     }
 
+    fn retention(&self, topic: TopicId) -> std::time::Duration {
+        self.catalog.retention(topic)
+    }
+
     fn may_return(&self, topic: TopicId) -> bool {
         self.catalog.may_return(topic)
     }

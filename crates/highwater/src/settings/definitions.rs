@@ -469,7 +469,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         default: Is("7days"),
         example: "30days",
         documentation: "How long a consumer group's offsets are kept after its last member left, or after the \
-                        last commit if it had no members.",
+                        last commit if it had no members. Unless the members are Kafka's clients, offsets also outlast the \
+                        topic's retention by this time.",
         store: |config, value| config.node.groups.offsets_retention = value.duration(),
     },
     Setting {

@@ -1,6 +1,7 @@
 //! Provides the cluster's topics to the group coordinators.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use highwater_consumer_groups::share::QueueRules;
@@ -81,6 +82,15 @@ impl TopicCatalog for ImageCatalog {
             heartbeat_interval: own(CONSUMER_HEARTBEAT_INTERVAL),
             assignment_interval: own(CONSUMER_ASSIGNMENT_INTERVAL),
         }
+    }
+
+    fn retention(&self, topic: TopicId) -> Duration {
+        let on_leader = |record: &Arc<TopicRecord>| self.0.topic_on(record.partitions[0].replicas[0], topic);
+        // An unknown topic may be new or may return. If it is gone, its offsets are deleted with it.
+        let Some(record) = self.0.topic(topic).and_then(on_leader) else { return Duration::MAX };
+        let retention_ms =
+            record.config.retention_ms.filter(|_| record.config.cleanup_policy.deletes_segments());
+        retention_ms.map_or(Duration::MAX, |ms| Duration::from_millis(ms.unsigned_abs()))
     }
 
     fn may_return(&self, topic: TopicId) -> bool {

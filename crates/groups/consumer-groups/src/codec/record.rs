@@ -49,6 +49,7 @@ pub(super) fn write_record(record: &GroupRecord) -> wire::Record {
             leader_epoch: offset.leader_epoch.map(|epoch| epoch.0),
             metadata: offset.metadata.clone(),
             committed_at_ms: offset.committed_at.0,
+            is_of_kafka_member: offset.is_of_kafka_member,
         }),
         GroupChange::OffsetDeleted(partition) => Change::OffsetDeleted(write_partition(*partition)),
         GroupChange::TopicForgotten(topic) => Change::TopicForgotten(write_topic_id(*topic)),
@@ -109,6 +110,7 @@ fn read_offset(reader: Reader, offset: wire::Offset) -> Result<GroupChange, Grou
         leader_epoch: offset.leader_epoch.map(LeaderEpoch),
         metadata: offset.metadata,
         committed_at: TimestampMs(offset.committed_at_ms),
+        is_of_kafka_member: offset.is_of_kafka_member,
     };
     Ok(GroupChange::Offset { partition, offset })
 }

@@ -397,4 +397,7 @@ pub(super) struct Offset {
     pub(super) metadata: String,
     #[prost(int64, tag = "5")]
     pub(super) committed_at_ms: i64,
+    /// Needs no feature level: a node that ignores it lets all offsets expire as in Kafka.
+    #[prost(bool, tag = "6")]
+    pub(super) is_of_kafka_member: bool,
 }

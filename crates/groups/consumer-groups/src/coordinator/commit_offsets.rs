@@ -21,8 +21,11 @@ impl DecisionBuilder<'_> {
         let (name, committer) = (&request.group, &request.committer);
         self.check_sender(name, committer)?;
         self.ensure_group(name)?;
-        let commit_one =
-            |commit| self.check_offset(name, committer, commit).map(|()| self.store_offset(name, commit));
+        let is_of_kafka_member = matches!(committer, Committer::KafkaMember { .. });
+        let commit_one = |commit| {
+            self.check_offset(name, committer, commit)
+                .map(|()| self.store_offset(name, commit, is_of_kafka_member))
+        };
         Ok(request.offsets.iter().map(commit_one).collect())
     }
 
@@ -60,7 +63,7 @@ impl DecisionBuilder<'_> {
         if self.ensure_group(name).is_ok()
             && self.group(name).is_some_and(|group| has_room(group, commit.partition))
         {
-            self.store_offset(name, commit);
+            self.store_offset(name, commit, false);
         }
     }
 
@@ -161,7 +164,7 @@ impl DecisionBuilder<'_> {
         Ok(())
     }
 
-    fn store_offset(&mut self, name: &GroupName, commit: &OffsetCommit) {
+    fn store_offset(&mut self, name: &GroupName, commit: &OffsetCommit, is_of_kafka_member: bool) {
         let partition = commit.partition;
         let before = self.group(name).and_then(|group| group.offset(partition));
         if !commit.may_rewind && before.is_some_and(|before| commit.offset < before.offset) {
@@ -172,6 +175,7 @@ impl DecisionBuilder<'_> {
             leader_epoch: commit.leader_epoch,
             metadata: commit.metadata.clone(),
             committed_at: self.now.latest,
+            is_of_kafka_member,
         };
         self.begin_topic(name, partition.topic);
         self.log(name, GroupChange::Offset { partition, offset });

@@ -1,4 +1,9 @@
 //! Decides when the committed offsets of a group expire (`offsets.retention.minutes`).
+//!
+//! A group without offsets would process its records again. The time therefore begins only when the topic's retention has
+//! deleted those records. Kafka's members keep Kafka's rule, because many use a new group for each run.
+
+use std::time::Duration;
 
 use highwater_types::{PartitionId, TimestampMs, TopicId, mutant};
 
@@ -6,7 +11,7 @@ use super::decision_builder::DecisionBuilder;
 use crate::deadlines::Due;
 use crate::group::Group;
 use crate::ids::GroupName;
-use crate::record::GroupChange;
+use crate::record::{CommittedOffset, GroupChange, GroupKind};
 
 impl DecisionBuilder<'_> {
     /// Deletes expired offsets. Deletes a whole group if it has been empty for the retention time and has no
@@ -48,12 +53,19 @@ impl DecisionBuilder<'_> {
     /// when the group became empty, whichever is later. Offsets of topics with subscribers never expire.
     fn expired_offsets(&self, group: &Group) -> Vec<PartitionId> {
         let empty_since = group.head().empty_since;
-        let is_expired = |committed_at: TimestampMs| {
-            self.is_past_retention(empty_since.map_or(committed_at, |since| since.max(committed_at)))
+        let is_expired = |topic: TopicId, offset: &CommittedOffset| {
+            let is_of_kafka = offset.is_of_kafka_member || group.head().kind == GroupKind::Classic;
+            let records_kept = if is_of_kafka { Duration::ZERO } else { self.topics.retention(topic) };
+            let kept_ms = i64::try_from(records_kept.as_millis()).unwrap_or(i64::MAX);
+            let records_gone_at = TimestampMs(offset.committed_at.0.saturating_add(kept_ms));
+            self.is_past_retention(empty_since.map_or(records_gone_at, |since| since.max(records_gone_at)))
         };
         let is_unused = |partition: &PartitionId| !group.reads(partition.topic) || mutant!(OffsetsExpireInUse);
         let unused = group.offsets().filter(|(partition, _)| is_unused(partition));
-        unused.filter(|(_, offset)| is_expired(offset.committed_at)).map(|(partition, _)| partition).collect()
+        unused
+            .filter(|(partition, offset)| is_expired(partition.topic, offset))
+            .map(|(partition, _)| partition)
+            .collect()
     }
 
     fn is_past_retention(&self, since: TimestampMs) -> bool {
