@@ -48,8 +48,11 @@ pub const PRODUCERS_PER_PARTITION_MAX: usize = 10_000;
 /// After this time without new batches, a partition forgets an idempotent producer's batches (Kafka's
 /// `producer.id.expiration.ms`).
 pub const PRODUCER_EXPIRY_MS: i64 = 24 * 60 * 60 * 1000;
-/// Maximum number of expired producers whose last sequence number a partition still remembers.
-pub const FORGOTTEN_PRODUCERS_MAX: usize = 1000;
+/// Maximum number of further producers whose last sequence number a partition remembers, which is enough to refuse their
+/// retries. Together they take about 20 MB of memory, and 4 MB in a snapshot.
+pub const FORGOTTEN_PRODUCERS_MAX: usize = 250_000;
+/// Number of those that stay after [`PRODUCER_EXPIRY_MS`], so that they can continue their sequences.
+pub const EXPIRED_PRODUCERS_MAX: usize = 1000;
 /// Number of producer ids reserved by one metadata entry.
 pub const PRODUCER_ID_BLOCK: i64 = 1000;
 /// Beyond this, the id that has been idle the longest expires early. Flink can use a new id for each checkpoint, and each

@@ -16,7 +16,7 @@
 //! - A producer's batches are forgotten once the producer has sent nothing for [`PRODUCER_EXPIRY_MS`], or once
 //!   [`PRODUCERS_PER_PARTITION_MAX`] other producers have written more recently. The partition still remembers
 //!   the last sequence of the [`FORGOTTEN_PRODUCERS_MAX`] most recently forgotten producers, so that they can
-//!   continue their sequence. Any other forgotten producer is unknown.
+//!   continue their sequence, and a retry is refused. Any other forgotten producer is unknown.
 //! - Within an epoch, each batch continues the sequence of the previous one. `i32::MAX` is followed by 0.
 //! - A new epoch starts at sequence 0 and fences all earlier epochs.
 //! - A batch is a duplicate if one of the producer's last [`PRODUCER_WINDOW_BATCHES`] batches has the same

@@ -45,6 +45,9 @@ struct Forgotten {
     epoch: i32,
     #[prost(int32, tag = "3")]
     last_sequence: i32,
+    /// Of its newest batch. 0 in the snapshots of version 0.6.0 and earlier.
+    #[prost(int64, tag = "4")]
+    base_offset: i64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -79,7 +82,8 @@ pub(super) fn encode(
     mark: Option<ExpiryMark>,
 ) -> Bytes {
     let producers = producers.iter().map(|(id, entry)| write(*id, entry)).collect();
-    let forgotten = forgotten.iter().map(|(id, position)| Forgotten {
+    let forgotten = forgotten.iter().map(|(id, position, newest)| Forgotten {
+        base_offset: newest.0,
         id: id.0,
         epoch: position.epoch.0.into(),
         last_sequence: position.last.0,
@@ -121,7 +125,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, ProducerSnapshotError> {
         if producers.contains_key(&id) || forgotten.position(id).is_some() {
             return Err(malformed(format!("forgotten producer {id} is there twice")));
         }
-        forgotten.push(id, position);
+        forgotten.push(id, position, Offset(producer.base_offset));
     }
     let at = snapshot.marked_at_ms.map(TimestampMs);
     Ok((producers, forgotten, snapshot.marked_end.map(|end| ExpiryMark { end: Offset(end), at })))

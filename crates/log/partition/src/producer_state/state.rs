@@ -85,6 +85,7 @@ impl ProducerState {
     /// Forgets the producers whose newest batch is below an offset.
     pub fn forget_before(&mut self, offset: Offset) {
         while self.forget_longest_idle(offset) {}
+        self.forgotten.expire_before(offset);
     }
 
     /// Returns whether the producer's last sequence is known.
@@ -180,7 +181,7 @@ impl ProducerState {
             return false;
         };
         let entry = self.producers.remove(&producer).expect("`by_age` contains only known producers");
-        self.forgotten.push(producer, entry.position());
+        self.forgotten.push(producer, entry.position(), entry.newest().base_offset);
         true
     }
 }

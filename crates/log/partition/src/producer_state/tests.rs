@@ -147,6 +147,18 @@ fn a_producer_that_was_idle_before_many_others_starts_a_new_epoch() {
 }
 
 #[test]
+fn a_retry_after_many_short_lived_producers_is_refused_until_they_all_expire() {
+    let mut state = ProducerState::default();
+    for producer in 0..30_000 {
+        state.apply(&at(producer, 0, header(producer, 0, 0, 1)));
+    }
+    let mut state = ProducerState::restore(&state.snapshot()).unwrap();
+    assert_eq!(verdict(&state, header(0, 0, 0, 1)), OUT_OF_ORDER);
+    state.forget_before(Offset(30_000));
+    assert!(!state.knows(ProducerId(0)) && state.knows(ProducerId(29_999)));
+}
+
+#[test]
 fn a_retry_is_recognized_whatever_the_timestamps_of_other_records() {
     let mut state = after(&[header(1, 0, 0, 1)]);
     state.apply(&at(1, i64::MAX, header(2, 0, 0, 1)));
