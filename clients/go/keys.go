@@ -96,6 +96,7 @@ func (c *Client) Refresh(ctx context.Context, history History) (History, error) 
 func (c *Client) Append(ctx context.Context, ifUnchanged History, records ...NewRecord) (Written, error) {
 	topic, service := ifUnchanged.Topic, c.nodes.records(c.nodes.timeout)
 	request := &pb.WriteRequest{Topic: topic, ExpectedOffset: &ifUnchanged.NextOffset, PerKey: true}
+	request.Cursor = ifUnchanged.cursor
 	for _, record := range records {
 		if record.Key != nil && string(record.Key) != ifUnchanged.Key {
 			return Written{}, newError(ErrInvalidRequest, "the history is that of key %q", ifUnchanged.Key)

@@ -213,7 +213,8 @@ export class Client extends Writes {
         this.#appendTokens.set(topic, tokens);
         const token = tokens.pop() ?? (await this.#nodes.call(initWriter, { topic }, { signal })).token;
         try {
-            const request = { topic, records, token, expectedOffset: ifUnchanged.nextOffset, perKey: true };
+            const { nextOffset: expectedOffset, version: cursor } = ifUnchanged;
+            const request = { topic, records, token, expectedOffset, perKey: true, cursor };
             const response = await this.#nodes.call(write, request, { signal });
             tokens.push(response.token);
             return { partition: response.partitions.at(-1)!, offset: response.offsets.at(-1)! };

@@ -51,6 +51,8 @@ export interface History {
     readonly nextOffset: bigint;
     /** Where `since` goes on. The result of `latest` has none, because its cursor would skip records. */
     readonly cursor?: string;
+    /** Lets `append` notice that a restore has lost these records. */
+    readonly version?: string;
 }
 
 /** @internal */
@@ -100,7 +102,7 @@ export async function history(
         // Acknowledged records behind an open transaction belong to the history too.
         if (response.isAtEnd && !response.heldBack) {
             const [nextOffset] = Object.values(response.nextOffsets);
-            const end = { topic, key, value: found.at(-1)?.value ?? null, nextOffset };
+            const end = { topic, key, value: found.at(-1)?.value ?? null, nextOffset, version: response.cursor };
             return onlyLatest
                 ? { ...end, records: found.slice(-1) }
                 : { ...end, records: found, cursor: response.cursor };

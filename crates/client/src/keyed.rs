@@ -68,8 +68,17 @@ struct Shared {
 pub struct KeyHistory {
     /// Oldest first.
     pub records: Vec<Record>,
-    /// The key has no further record below this offset. Pass it to [`KeyedTopic::write_if_unchanged`].
+    /// The key has no further record below this offset.
     pub next_offset: Offset,
+    /// Pass it to [`KeyedTopic::append`].
+    pub version: KeyVersion,
+}
+
+/// What a read has seen of a key. Unlike an offset, it also notices that a restore has lost those records.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyVersion {
+    next_offset: Offset,
+    cursor: String,
 }
 
 /// The newest record of a key, among all that were acknowledged before the call.
@@ -78,8 +87,10 @@ pub struct KeyHistory {
 pub struct LatestRecord {
     /// `None` if the key has no record. It can be a tombstone.
     pub record: Option<Record>,
-    /// The key has no newer record below this offset. Pass it to [`KeyedTopic::write_if_unchanged`].
+    /// The key has no newer record below this offset.
     pub next_offset: Offset,
+    /// Pass it to [`KeyedTopic::append`].
+    pub version: KeyVersion,
 }
 
 impl LatestRecord {
@@ -141,8 +152,9 @@ impl KeyedTopic {
     /// # Errors
     /// Returns the same errors as [`KeyedTopic::history`].
     pub async fn latest(&self, key: impl AsRef<[u8]>) -> Result<LatestRecord, ClientError> {
-        let KeyHistory { mut records, next_offset } = self.read_to_end(key.as_ref(), Wanted::Latest).await?;
-        Ok(LatestRecord { record: records.pop(), next_offset })
+        let KeyHistory { mut records, next_offset, version } =
+            self.read_to_end(key.as_ref(), Wanted::Latest).await?;
+        Ok(LatestRecord { record: records.pop(), next_offset, version })
     }
 
     /// Follows a key from a position on, and misses none of its records. Cancel-safe.
@@ -169,7 +181,8 @@ impl KeyedTopic {
             let page = watch.next_page().await?;
             records.extend(page.records);
             if page.is_at_end && page.held_back == 0 {
-                return Ok(KeyHistory { records, next_offset: page.next_offset });
+                let version = KeyVersion { next_offset: page.next_offset, cursor: watch.into_cursor() };
+                return Ok(KeyHistory { records, next_offset: page.next_offset, version });
             }
             if page.is_at_end && held_since.get_or_insert_with(Instant::now).elapsed() >= self.retry_for {
                 let topic = self.shared.topic.name.to_string();

@@ -239,7 +239,7 @@ pub use group::{
     OffsetCommit, OffsetCommitter, PartitionLag, RebalanceListener, Revocation, TopicPartition,
 };
 pub use handler::{AfterFailure, GroupHandler, GroupHandlerConfig, RecordHandler};
-pub use keyed::{ErasedKey, KeyHistory, KeyPage, KeyWatch, KeyedTopic, LatestRecord};
+pub use keyed::{ErasedKey, KeyHistory, KeyPage, KeyVersion, KeyWatch, KeyedTopic, LatestRecord};
 pub use login::{Login, PasswordLogin};
 pub use producer::{
     Delivered, Delivery, KeyPartitioner, Partitioner, Producer, ProducerConfig, ProducerRecord, ProducerStats,

@@ -45,8 +45,8 @@ async def history(nodes: Nodes, request: v1.ReadRequest, earlier: list[Record]) 
             [end] = response.next_offsets.values()
             if request.only_latest:
                 # Its cursor would skip records.
-                return History(request.topic, request.partition_of_key, records[-1:], end, "")
-            return History(request.topic, request.partition_of_key, records, end, response.cursor)
+                return History(request.topic, request.partition_of_key, records[-1:], end, "", response.cursor)
+            return History(request.topic, request.partition_of_key, records, end, response.cursor, response.cursor)
         if response.held_back and monotonic() > deadline:
             raise Unavailable(f"a record of the key in '{request.topic}' waits for an open transaction", "DEADLINE_EXCEEDED")
         # Acknowledged records behind an open transaction belong to the history too. Its abort wakes no reader.

@@ -86,6 +86,8 @@ class History:
     next_offset: int
     """The key has no other record before this offset."""
     cursor: str = field(repr=False)
+    version: str = field(default="", repr=False, compare=False)
+    """Lets `append` notice that a restore has lost these records."""
 
     @property
     def value(self) -> bytes | None:

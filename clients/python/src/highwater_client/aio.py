@@ -203,6 +203,7 @@ class Client(_Writes):
         tokens = self._append_tokens[topic]
         token = tokens.pop() if tokens else (await self._nodes.call(v1.InitWriterRequest(topic=topic))).token
         request = v1.WriteRequest(topic=topic, records=records, token=token, expected_offset=if_unchanged.next_offset, per_key=True)
+        request.cursor = if_unchanged.version
         try:
             response: v1.WriteResponse = await self._nodes.call(request)
         except KeyChanged:

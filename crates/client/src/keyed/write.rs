@@ -13,12 +13,26 @@ use super::KeyedTopic;
 use super::call::Called;
 use crate::connections::Server;
 use crate::error::ClientError;
+use crate::keyed::KeyVersion;
 use crate::producer::{Delivered, ProducerRecord};
 
 impl KeyedTopic {
-    /// Writes all of these records, unless their key has a record at or after the offset `since`. Pass the
-    /// `next_offset` of the read on which your decision rests, or [`Offset::ZERO`] if the key must be new. Returns the
-    /// place of the last record once all are durable. The offset after it is the `since` for a further write.
+    /// Writes all of these records, unless their key has changed since the read on which your decision rests. Otherwise
+    /// like [`KeyedTopic::write_if_unchanged`].
+    ///
+    /// # Errors
+    /// Also returns [`ClientError::Conflict`] if the log has lost records since that read, as in a restore.
+    pub async fn append(
+        &self,
+        read: &KeyVersion,
+        records: impl IntoIterator<Item = ProducerRecord>,
+    ) -> Result<Delivered, ClientError> {
+        self.write(read.next_offset, read.cursor.clone(), records).await
+    }
+
+    /// Writes all of these records, unless their key has a record at or after the offset `since`. Pass [`Offset::ZERO`]
+    /// if the key must be new. Returns the place of the last record once all are durable. The offset after it is the
+    /// `since` for a further write. After a read, prefer [`KeyedTopic::append`], because a restore reuses offsets.
     ///
     /// Retries never write a record twice. Not cancel-safe: if the future is dropped, the records may still be written.
     ///
@@ -29,6 +43,15 @@ impl KeyedTopic {
     pub async fn write_if_unchanged(
         &self,
         since: Offset,
+        records: impl IntoIterator<Item = ProducerRecord>,
+    ) -> Result<Delivered, ClientError> {
+        self.write(since, String::new(), records).await
+    }
+
+    async fn write(
+        &self,
+        since: Offset,
+        cursor: String,
         records: impl IntoIterator<Item = ProducerRecord>,
     ) -> Result<Delivered, ClientError> {
         let now = self.shared.cluster.config.clock.now();
@@ -47,6 +70,7 @@ impl KeyedTopic {
             token: self.take_token(partition).await?,
             expected_offset: Some(since.0),
             per_key: true,
+            cursor,
             ..WriteRequest::default()
         };
         let call = |server: Server| {

@@ -96,6 +96,7 @@ impl Calls for Arc<ClientCalls> {
 impl ClientCalls {
     async fn write(self: Arc<Self>, request: v1::WriteRequest) -> Result<Counted, BrokerError> {
         record_topic(&request.topic);
+        self.session.check_cursor_of(&request).await?;
         Ok(self.count(Outcome::Write(self.session.write(request).await?)))
     }
 

@@ -27,7 +27,8 @@ impl RecordService for Api {
 
     async fn write(&self, request: Request<v1::WriteRequest>) -> Result<Response<v1::WriteResponse>, Status> {
         record_topic(&request.get_ref().topic);
-        let (session, connection) = (self.session(&request), ConnectionInfo::of(&request));
+        let (session, connection) = (self.read_session(&request), ConnectionInfo::of(&request));
+        session.check_cursor_of(request.get_ref()).await.map_err(status)?;
         let written = session.write(request.into_inner()).await.map_err(status)?;
         Ok(self.counted_response(written, EncodedFields::default(), connection.as_ref()))
     }

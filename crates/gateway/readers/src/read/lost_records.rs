@@ -21,8 +21,10 @@ use highwater_proto::v1::offset_result::Result as Lookup;
 use highwater_types::{ErrorCode, PartitionIndex};
 
 use super::Topic;
+use super::cursor::Cursor;
 use crate::ReadSession;
 use highwater_gateway::forward::missing_result;
+use highwater_gateway::{convert, to};
 
 const ADVICE: &str =
     "discard what you have made of them, and read again without the cursor or offset that you have";
@@ -102,6 +104,44 @@ impl ReadSession {
         reliances: Vec<Reliance>,
     ) -> Result<(), BrokerError> {
         self.check_logs(topic, reliances).await?.into_values().next().map_or(Ok(()), Err)
+    }
+
+    /// Fails with `OFFSET_MISMATCH` if a write's condition rests on a read of records that are lost. Call this before each
+    /// write. Asks a leader only if the topic was restored, or a partition has had an election, since that read.
+    pub async fn check_cursor_of(&self, write: &v1::WriteRequest) -> Result<(), BrokerError> {
+        if write.cursor.is_empty() {
+            return Ok(());
+        }
+        self.rights().require(to::Produce, &write.topic)?;
+        let checked = Box::pin(self.check_cursor(&write.topic, Cursor::parse(&write.cursor)?)).await;
+        checked.map_err(|error| match error.code {
+            ErrorCode::OffsetOutOfRange | ErrorCode::UnknownTopicId => {
+                let message = format!("the write rests on an outdated read: {}", error.message);
+                BrokerError { code: ErrorCode::OffsetMismatch, message, ..error }
+            }
+            _ => error,
+        })
+    }
+
+    async fn check_cursor(&self, name: &str, cursor: Cursor) -> Result<(), BrokerError> {
+        let id = convert::topic_id(&cursor.topic_id)?;
+        if self.topic_to_read(name, Some(id), 0).await?.topic != id {
+            return Err(BrokerError::new(ErrorCode::UnknownTopicId, "its cursor is for another topic"));
+        }
+        let topic = Topic { name: name.to_owned(), id: cursor.topic_id };
+        let positions = cursor.partitions.into_iter().zip(cursor.offsets).zip(cursor.leader_epochs);
+        let mut reliances: Vec<_> = positions
+            .map(|((partition, offset), leader_epoch)| Reliance { partition, offset, leader_epoch })
+            .collect();
+        if cursor.restored_at_ms == Some(self.restored_at_ms(&topic)) {
+            reliances.retain(|at| {
+                let known = self.broker.partitions().known_leader(name, PartitionIndex(at.partition));
+                known.is_none_or(|(_, epoch)| u32::try_from(epoch.0) != Ok(at.leader_epoch))
+            });
+        } else {
+            self.check_restore(&topic, cursor.restored_at_ms, reliances.clone()).await?;
+        }
+        self.require_logs(&topic, reliances).await
     }
 
     /// Returns when the topic was restored with its cluster, or 0.

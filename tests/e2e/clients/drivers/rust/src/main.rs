@@ -195,7 +195,7 @@ async fn count(client: &Client, topic: &str) -> Outcome {
         let count = loop {
             let history = topic.history(&key).await?;
             let count = history.records.len().to_string();
-            match topic.write_if_unchanged(history.next_offset, [record_of(&key, &count)]).await {
+            match topic.append(&history.version, [record_of(&key, &count)]).await {
                 Err(ClientError::Conflict { .. }) => {}
                 written => break written.map(|_| count)?,
             }
