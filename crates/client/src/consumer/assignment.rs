@@ -97,7 +97,7 @@ impl Assignment {
     /// Starts reading a partition at `start`, regardless of its previous state.
     pub(crate) fn begin(&mut self, index: PartitionIndex, start: StartPosition) {
         self.stop(index, State::Ended);
-        let cursor = self.set.add(self.topic.key(index), start);
+        let cursor = self.set.add(self.topic.key(index), start, None);
         self.cursors.insert(cursor, index);
         let high_watermark = self.partitions.get(&index).and_then(|assigned| assigned.high_watermark);
         self.partitions.insert(

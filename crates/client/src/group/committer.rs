@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_proto::v1::{CommitOffsetsRequest, TransactionHandle};
+use highwater_proto::v1::{self, CommitOffsetsRequest, TransactionHandle};
 use highwater_types::PartitionId;
 use tokio::time::Instant;
 
@@ -119,12 +119,16 @@ impl Member {
         transaction: Option<TransactionHandle>,
         deadline: Instant,
     ) -> Result<(), ClientError> {
+        let with_epoch = |due: &DueCommit| v1::OffsetCommit {
+            leader_epoch: self.state().offsets.leader_epoch_of(due.partition, due.commit.offset),
+            ..due.commit.to_proto(&due.topic_id)
+        };
         let request = CommitOffsetsRequest {
             group: self.config.group.clone(),
             member_id: identity.member_id,
             member_epoch: identity.epoch,
             transaction,
-            offsets: due.iter().map(|due| due.commit.to_proto(&due.topic_id)).collect(),
+            offsets: due.iter().map(with_epoch).collect(),
         };
         let call = |server: Server| {
             let request = request.clone();

@@ -138,7 +138,9 @@ impl Member {
     /// Starts reading a partition from its current position, unless it is already being read.
     pub(crate) fn read(&self, state: &mut MemberState, partition: PartitionId) {
         if let Some((key, start)) = state.offsets.start(partition) {
-            state.offsets.read(partition, self.set.add(key, start));
+            let leader_epoch =
+                start.offset().and_then(|offset| state.offsets.leader_epoch_of(partition, offset));
+            state.offsets.read(partition, self.set.add(key, start, leader_epoch));
         }
     }
 

@@ -29,6 +29,9 @@ pub(crate) struct Owned {
     committed: Option<Offset>,
     /// Whether the next commit is allowed to lower the committed offset, for example after a seek.
     may_rewind: bool,
+    /// The leader epoch in which `position` was last valid. A commit has it, so that the partition's next owner notices
+    /// if the log loses records.
+    leader_epoch: Option<u64>,
     /// Last reported high watermark.
     pub(crate) high_watermark: Option<Offset>,
 }
@@ -99,6 +102,7 @@ impl OffsetTracker {
             processed: committed,
             committed,
             may_rewind: false,
+            leader_epoch: None,
             high_watermark: None,
         };
         self.partitions.insert(partition, owned);
@@ -146,6 +150,7 @@ impl OffsetTracker {
         if let Some(owned) = self.partitions.get_mut(&partition) {
             owned.start = to;
             owned.position = to.offset();
+            owned.leader_epoch = None;
             owned.processed = owned.position;
             owned.may_rewind = true;
         }
@@ -197,7 +202,20 @@ impl OffsetTracker {
     pub(crate) fn on_watermark(&mut self, partition: PartitionId, end: ReportedWatermark) {
         if let Some(owned) = self.partitions.get_mut(&partition) {
             owned.high_watermark = end.after(owned.high_watermark);
+            owned.leader_epoch = end.leader_epoch;
         }
+    }
+
+    /// Stores the leader epoch that the group has committed with the start offset.
+    pub(crate) fn on_start_epoch(&mut self, partition: PartitionId, leader_epoch: Option<u64>) {
+        if let Some(owned) = self.partitions.get_mut(&partition) {
+            owned.leader_epoch = leader_epoch;
+        }
+    }
+
+    /// Returns a leader epoch in which an offset was valid. There is none for an offset that the member has not reached.
+    pub(crate) fn leader_epoch_of(&mut self, partition: PartitionId, offset: Offset) -> Option<u64> {
+        self.partitions().get(&partition).filter(|owned| Some(offset) <= owned.position)?.leader_epoch
     }
 
     /// Marks all records before `offset` as processed. Called when the application commits this offset. Returns

@@ -93,7 +93,11 @@ fn the_start_offset_of_a_partition_without_a_commit_is_committed_once_it_is_know
         let key = PartitionKey { topic: "t".into(), topic_id: "id".into(), partition: PartitionIndex(2) };
         offsets.begin(id(2), key, StartPosition::Latest, None);
         assert_eq!(due(&mut offsets), []);
-        offsets.on_position(id(2), Offset(7), ReportedWatermark { high_watermark: Offset(7), is_exact: true });
+        offsets.on_position(
+            id(2),
+            Offset(7),
+            ReportedWatermark { high_watermark: Offset(7), is_exact: true, leader_epoch: None },
+        );
         assert_eq!(due(&mut offsets), [(2, 7, false)]);
     }
 }

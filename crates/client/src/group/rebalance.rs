@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_types::{Backoff, Offset, PartitionId};
+use highwater_types::{Backoff, PartitionId};
 use tokio::time::Instant;
 
 use crate::group::member::{Member, MemberState, Phase};
 use crate::group::pending_rebalance::Step;
 use crate::group::rebalance_listener::Listed;
+use crate::group::start_offsets::Committed;
 use crate::group::{OffsetCommitter, RebalanceListener, Revocation};
 
 /// Part of the rebalance timeout that is reserved for reporting released partitions to the coordinator. It is
@@ -165,10 +166,12 @@ impl<L: RebalanceListener> RebalanceTask<L> {
         }
     }
 
-    fn begin_one(&self, state: &mut MemberState, partition: PartitionId, committed: Option<Offset>) {
+    fn begin_one(&self, state: &mut MemberState, partition: PartitionId, committed: Option<Committed>) {
+        let (committed, leader_epoch) = committed.unzip();
         let start = self.member.start_position(committed);
         let key = state.key(partition);
         state.offsets.begin(partition, key, start, committed);
+        state.offsets.on_start_epoch(partition, leader_epoch.flatten());
         if self.member.phase() == Phase::Running {
             self.member.read(state, partition);
         }
@@ -179,7 +182,7 @@ impl<L: RebalanceListener> RebalanceTask<L> {
     async fn start_offsets(
         &mut self,
         partitions: &BTreeSet<PartitionId>,
-    ) -> BTreeMap<PartitionId, Option<Offset>> {
+    ) -> BTreeMap<PartitionId, Option<Committed>> {
         let (starts, error) = match self.member.fetch_start_offsets(partitions).await {
             Ok((starts, error)) => (starts, error),
             Err(error) => (BTreeMap::new(), Some(error)),

@@ -17,7 +17,9 @@ use crate::topic::PartitionKey;
 
 /// Committed offset of each partition, or `None` if the group has not committed one. If some offsets cannot
 /// be fetched, their partitions are omitted, and the second field contains the error.
-pub(super) type StartOffsets = (BTreeMap<PartitionId, Option<Offset>>, Option<ClientError>);
+pub(super) type StartOffsets = (BTreeMap<PartitionId, Option<Committed>>, Option<ClientError>);
+/// An offset, and the leader epoch that was committed with it.
+pub(super) type Committed = (Offset, Option<u64>);
 
 impl Member {
     /// Returns the position from which to read a partition with this committed offset.
@@ -63,7 +65,9 @@ impl Member {
         let mut starts = BTreeMap::new();
         for (partition, told) in listed.into_iter().zip(offsets) {
             match told.error {
-                None => _ = starts.insert(partition, told.offset.map(Offset)),
+                None => {
+                    _ = starts.insert(partition, told.offset.map(|offset| (Offset(offset), told.leader_epoch)))
+                }
                 Some(detail) => failed = Some(ClientError::from(detail)),
             }
         }

@@ -33,6 +33,8 @@ pub(crate) struct ReportedWatermark {
     /// Whether the high watermark covers all committed records. This might not be the case shortly after the
     /// leader's election.
     pub(crate) is_exact: bool,
+    /// The epoch of that leader.
+    pub(crate) leader_epoch: Option<u64>,
 }
 
 impl ReportedWatermark {
@@ -82,6 +84,7 @@ impl PushDecoder {
             end: ReportedWatermark {
                 high_watermark: Offset(data.high_watermark),
                 is_exact: data.high_watermark_is_exact,
+                leader_epoch: data.leader_epoch,
             },
             charged_bytes: push.charged_bytes,
         }
@@ -137,7 +140,11 @@ mod tests {
 
     #[test]
     fn only_an_up_to_date_leader_lowers_the_end_offset() {
-        let told = |offset, is_exact| ReportedWatermark { high_watermark: Offset(offset), is_exact };
+        let told = |offset, is_exact| ReportedWatermark {
+            high_watermark: Offset(offset),
+            is_exact,
+            leader_epoch: None,
+        };
         let cases = [
             (None, told(5, false), None),
             (Some(9), told(5, false), Some(9)),

@@ -23,7 +23,7 @@ pub(crate) struct CursorId(pub(crate) u64);
 /// The changes that the subscription has not applied yet.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
-    pub(crate) added: BTreeMap<CursorId, (PartitionKey, StartPosition)>,
+    pub(crate) added: BTreeMap<CursorId, (PartitionKey, StartPosition, Option<u64>)>,
     pub(crate) removed: BTreeSet<CursorId>,
     /// Number of consumed bytes for each cursor.
     pub(crate) consumed: BTreeMap<CursorId, u64>,
@@ -47,12 +47,13 @@ pub(crate) struct ReadSet {
 impl ReadSet {
     /// Adds a cursor that reads a partition from `start`. Any previous cursor for the partition must be
     /// removed first.
-    pub(crate) fn add(&self, key: PartitionKey, start: StartPosition) -> CursorId {
+    /// `leader_epoch` is the one in which `start` was last valid, if that is known.
+    pub(crate) fn add(&self, key: PartitionKey, start: StartPosition, leader_epoch: Option<u64>) -> CursorId {
         let mut inner = self.inner.lock();
         let id = CursorId(inner.next_id);
         inner.next_id += 1;
         inner.live.insert(id);
-        inner.changes.added.insert(id, (key, start));
+        inner.changes.added.insert(id, (key, start, leader_epoch));
         self.changed.notify_one();
         id
     }

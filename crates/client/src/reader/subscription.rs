@@ -160,7 +160,11 @@ impl Subscription {
         }
         let gone: Vec<_> = removed.into_iter().filter_map(|id| self.forget(id)?.stream).collect();
         let grows = !added.is_empty();
-        self.cursors.extend(added.into_iter().map(|(id, (key, start))| (id, Cursor::new(key, start))));
+        for (id, (key, start, leader_epoch)) in added {
+            let mut cursor = Cursor::new(key, start);
+            cursor.leader_epoch = leader_epoch;
+            self.cursors.insert(id, cursor);
+        }
         let replaced: Vec<_> = if grows { self.with_too_much_credit().chain(gone).collect() } else { gone };
         for cursor in self.cursors.values_mut() {
             if cursor.stream.is_some_and(|stream| replaced.contains(&stream)) {

@@ -24,7 +24,7 @@ pub(crate) use self::lost_records::{Reliance, epoch_or_0};
 pub use self::newest_first::NewestFirstReader;
 pub(crate) use self::page::PageLimit;
 pub use self::page::{Judge, Page, PageOptions, Survey};
-pub(crate) use self::page_reader::{PageReader, Position, Topic};
+pub(crate) use self::page_reader::{OnLoss, PageReader, Position, Topic};
 pub use self::topic_reader::{Start, TopicReader};
 use crate::ReadSession;
 use crate::subscribe::position;

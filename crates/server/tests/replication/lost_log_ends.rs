@@ -15,6 +15,7 @@ use highwater_storage::disk::SimDisk;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::support::group_sessions::{Session, start};
 use crate::support::simulated::{Simulated, live, seeded};
 use crate::support::simulated_cluster::SimulatedCluster;
 use crate::support::{AnyNode, TestNode, bounds, code, describe, until_led};
@@ -260,5 +261,73 @@ fn a_subscription_that_follows_its_leader_through_a_power_cut_skips_no_new_recor
             outcome = next().await;
         }
         assert_eq!(outcome, Err("OFFSET_OUT_OF_RANGE".to_owned()));
+    });
+}
+
+#[tokio::test]
+async fn after_a_restore_a_write_fails_if_its_condition_rests_on_lost_records() {
+    let bucket = tempfile::tempdir().unwrap();
+    let (lost, admin) = start_with(&bucket).await;
+    create(&lost, TOPIC, "fsync").await;
+    write(&lost, 0..KEPT).await;
+    let accounts = async |node: &TestNode| {
+        Client::connect([node.node.grpc_address().to_string()]).unwrap().keyed_topic(TOPIC).await.unwrap()
+    };
+    let (before, record) = (accounts(&lost).await, || [ProducerRecord::key_value("bob", "withdrew 80")]);
+    let kept = before.history("bob").await.unwrap();
+    let point = take_point(&admin).await;
+    before.append(&kept.version, [ProducerRecord::key_value("bob", "deposited 100")]).await.unwrap();
+    let stale = before.history("bob").await.unwrap();
+    lost.stop().await;
+
+    let (restored, _) = restore(&bucket, point).await;
+    write(&restored, KEPT..KEPT + 2).await;
+    let after = accounts(&restored).await;
+    assert!(matches!(after.append(&stale.version, record()).await, Err(ClientError::Conflict { .. })));
+    after.append(&kept.version, record()).await.unwrap();
+}
+
+/// Polls until a page ends at an offset. Returns the offset of the first record. The next poll commits the last page.
+async fn poll_until(node: &Simulated, poll: &mut v1::PollRequest, end: i64) -> i64 {
+    let (mut client, mut offsets) = (RecordServiceClient::new(node.channel()), Vec::new());
+    while offsets.last() != Some(&(end - 1)) {
+        let page = client.poll(poll.clone()).await.unwrap().into_inner();
+        offsets.extend(page.records.iter().map(|record| record.offset));
+        poll.token = page.token;
+    }
+    offsets[0]
+}
+
+#[test]
+fn after_a_power_cut_a_group_skips_no_new_record_although_the_log_has_grown_past_its_offset() {
+    live(async {
+        let (cluster, mut nodes) = SimulatedCluster::start().await;
+        create(&nodes[0], TOPIC, "memory").await;
+        let led_by = describe(&nodes[0], TOPIC).await.partitions[0].replica_node_ids[0];
+        let leader = nodes.remove(led_by as usize - 1);
+        // Time and commits make the leader sync. So the members join first, and do not commit before the power cut.
+        let mut session = Session::open(&nodes[0], start("streaming", &[TOPIC])).await;
+        session.until("it has the partition", |session| !session.owned.is_empty()).await;
+        let mut poll =
+            v1::PollRequest { group: "polling".into(), topics: vec![TOPIC.into()], ..Default::default() };
+        write(&leader, 0..1).await;
+        poll_until(&nodes[0], &mut poll, 1).await;
+        let page = RecordServiceClient::new(nodes[0].channel()).poll(poll.clone()).await.unwrap().into_inner();
+        poll.token = page.token;
+        write(&leader, 1..END).await;
+        poll_until(&nodes[0], &mut poll, END).await;
+        session.until("it has all records", |session| session.records.len() == END as usize).await;
+
+        let leader = cluster.cut_power(leader).await;
+        let (_, end) = bounds(&mut leader.log(), TOPIC, 0).await.unwrap();
+        assert!(end < END, "the log has lost nothing");
+        write(&leader, end..END + 1).await;
+        assert!(poll_until(&nodes[0], &mut poll, END + 1).await <= end);
+        session.records.clear();
+        session.owned.insert(0, end);
+        session
+            .until("it has the last record", |session| session.records.last().is_some_and(|last| last.1 == END))
+            .await;
+        assert_eq!(session.records[0].1, end);
     });
 }

@@ -37,7 +37,7 @@ pub(super) async fn find_lasting_start(
     let (mut uncommitted, mut offsets) = (Vec::new(), Vec::new());
     for (place, (key, committed)) in places.into_iter().zip(committed) {
         if let Some(committed) = committed.transpose() {
-            starts[place].1 = committed.map(|offset| StartOffset { offset, lost_records: 0 });
+            starts[place].1 = committed.map(|(offset, _)| StartOffset { offset, lost_records: 0 });
         } else if let Ok(start) = &starts[place].1 {
             uncommitted.push(place);
             offsets.push(v1::OffsetCommit {

@@ -36,6 +36,8 @@ pub(super) struct PartitionCursor {
     pub(super) key: Key,
     pub(super) topic: String,
     pub(super) place: CursorPosition,
+    /// The leader epoch in which `place` was last valid, if that is known. It reveals that the log has lost records.
+    pub(super) leader_epoch: Option<u64>,
     /// Leader as of the most recent check, or `None` if it is this node.
     pub(super) leader: Option<LeaderHint>,
     /// Whether the client has been notified that the partition is assigned.
@@ -58,6 +60,7 @@ impl PartitionCursor {
             key,
             topic,
             place: CursorPosition::Unknown,
+            leader_epoch: None,
             leader: None,
             is_reported: false,
             lost_records: 0,

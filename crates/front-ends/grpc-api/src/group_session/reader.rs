@@ -194,6 +194,15 @@ impl Reader {
         }
     }
 
+    /// Returns a leader epoch in which an offset was valid. There is none for an offset that the session has not reached.
+    pub(super) fn leader_epoch_of(&mut self, partition: PartitionId, offset: Offset) -> Option<u64> {
+        let cursor = self.partitions.get_mut(partition)?;
+        let (CursorPosition::At(reached) | CursorPosition::Wanted(Some(reached))) = cursor.place else {
+            return None;
+        };
+        cursor.leader_epoch.filter(|_| offset <= reached)
+    }
+
     /// Reads until there are new records or warnings to take, or the start offset of a partition has been found.
     /// Returns the partitions whose start offset has been found. `push_bytes` is the size that suits the client, or
     /// `None` if it has no credit. Cancel-safe.
@@ -297,7 +306,7 @@ impl Reader {
                         position: self.read_options.position,
                         failures: 0,
                     });
-                    query.partitions.push((cursor.key, committed));
+                    query.partitions.push((cursor.key, committed.map(|offset| (offset, cursor.leader_epoch))));
                     query.failures = query.failures.max(cursor.failures);
                 }
                 CursorPosition::At(_) => continue,
@@ -323,7 +332,9 @@ impl Reader {
                     cursor.is_position_requested = false;
                     match committed {
                         Ok(committed) => {
-                            (cursor.place, cursor.failures) = (CursorPosition::Wanted(committed), 0)
+                            let (offset, leader_epoch) = committed.unzip();
+                            (cursor.place, cursor.failures) = (CursorPosition::Wanted(offset), 0);
+                            cursor.leader_epoch = leader_epoch.flatten();
                         }
                         Err(_) => cursor.fail(),
                     }
@@ -345,7 +356,8 @@ impl Reader {
                                                                                                had not read");
                     }
                     cursor.lost_records += lost_records;
-                    (cursor.place, cursor.failures) = (CursorPosition::At(offset), 0);
+                    (cursor.place, cursor.leader_epoch, cursor.failures) =
+                        (CursorPosition::At(offset), None, 0);
                     cursor.leader = target(cursor, &self.sources);
                     self.fetches.change(cursor.leader.as_ref());
                     if !std::mem::replace(&mut cursor.is_reported, true) {
@@ -410,7 +422,13 @@ impl Reader {
         match outcome {
             // While this leader was being asked, another one has delivered these records, or earlier ones were dropped.
             _ if cursor.place != CursorPosition::At(wanted.offset) => {}
+            // A log loses records only between two epochs.
+            Ok(data) if cursor.leader_epoch.zip(data.leader_epoch).is_some_and(|(known, now)| known != now) => {
+                cursor.place = CursorPosition::Wanted(Some(wanted.offset));
+                cursor.fail();
+            }
             Ok(data) if data.next_offset > wanted.offset.0 => {
+                cursor.leader_epoch = data.leader_epoch;
                 let partition = wanted.key.partition;
                 match self.read_options.limit.check(&wanted.topic, partition.index, wanted.offset, &data) {
                     Some(Oversized::Postpone(warning)) => {
@@ -440,7 +458,7 @@ impl Reader {
                     counted: None,
                 });
             }
-            Ok(_) => cursor.failures = 0,
+            Ok(data) => (cursor.leader_epoch, cursor.failures) = (data.leader_epoch, 0),
             // The log no longer contains this offset. Continue at the nearest existing offset.
             Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
                 cursor.place = CursorPosition::Wanted(Some(wanted.offset));

@@ -295,6 +295,8 @@ impl SessionState {
             if let Some(found) = found {
                 commit.topic_id = found.topic.to_string();
                 self.pacing.on_commit(found, Offset(commit.offset), Instant::now());
+                commit.leader_epoch =
+                    commit.leader_epoch.or(self.reader.leader_epoch_of(found, Offset(commit.offset)));
                 self.reader.on_commit(found, Offset(commit.offset));
             }
             NewOffset { commit, is_assigned: found.is_some() }

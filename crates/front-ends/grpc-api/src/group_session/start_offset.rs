@@ -1,6 +1,6 @@
 //! Finds the offset at which to start reading a partition. This is the committed offset or, if the group has
 //! not committed one, the start position chosen by the client. An offset outside the log is replaced by the
-//! nearest offset in the log.
+//! nearest offset in the log, and one among lost records by the first of them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,6 +9,8 @@ use highwater_gateway::convert::broker_error::from_detail;
 use highwater_gateway::forward::missing_result;
 use highwater_gateway::{BrokerError, Session, StartAt};
 use highwater_proto::v1;
+use highwater_proto::v1::offset_query::Query;
+use highwater_proto::v1::offset_result::Result as Lookup;
 pub(super) use highwater_readers::start_offset::StartOffset;
 use highwater_readers::start_offset::{QUERIES_PER_PARTITION_MAX, place, queries};
 use highwater_types::{ErrorCode, Offset, TopicId, limits};
@@ -22,10 +24,13 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of times that the timeout doubles.
 const DOUBLINGS_MAX: u32 = 4;
 
+/// An offset, and the leader epoch in which it was last valid.
+pub(super) type Position = (Offset, Option<u64>);
+
 /// Results of a request for offsets, by partition.
 pub(super) enum Found {
     /// Committed offsets.
-    Committed(Vec<(Key, Result<Option<Offset>, BrokerError>)>),
+    Committed(Vec<(Key, Result<Option<Position>, BrokerError>)>),
     /// Start offsets.
     Start(Vec<(Key, Result<StartOffset, BrokerError>)>),
 }
@@ -47,7 +52,7 @@ pub(super) async fn find_committed(caller: Session, group: String, partitions: V
     let found = match answer {
         Ok(answer) => {
             let mut offsets = answer.offsets.into_iter().map(|offset| match offset.error {
-                None => Ok(offset.offset.map(Offset)),
+                None => Ok(offset.offset.map(|committed| (Offset(committed), offset.leader_epoch))),
                 Some(error) => Err(from_detail(error)),
             });
             keys.map(|key| (key, offsets.next().unwrap_or_else(|| Err(missing_result())))).collect()
@@ -62,7 +67,7 @@ pub(super) struct StartQuery {
     pub(super) topic: String,
     pub(super) topic_id: TopicId,
     /// Partitions and their committed offsets.
-    pub(super) partitions: Vec<(Key, Option<Offset>)>,
+    pub(super) partitions: Vec<(Key, Option<Position>)>,
     pub(super) position: StartAt,
     /// Number of failed attempts.
     pub(super) failures: u32,
@@ -72,7 +77,7 @@ impl StartQuery {
     /// Splits the query into parts that respect the limits of `ListOffsets`.
     pub(super) fn split(self) -> impl Iterator<Item = Self> {
         let Self { topic, topic_id, mut partitions, position, failures } = self;
-        let max = limits::PARTITIONS_PER_REQUEST_MAX / QUERIES_PER_PARTITION_MAX;
+        let max = limits::PARTITIONS_PER_REQUEST_MAX / (QUERIES_PER_PARTITION_MAX + 1);
         std::iter::from_fn(move || {
             let rest = partitions.split_off(partitions.len().min(max));
             let partitions = std::mem::replace(&mut partitions, rest);
@@ -91,7 +96,15 @@ pub(super) async fn find_start(caller: Session, query: StartQuery) -> Found {
         queries: query
             .partitions
             .iter()
-            .flat_map(|(key, _)| queries(key.partition.index, query.position))
+            .flat_map(|(key, wanted)| {
+                let end = match wanted.and_then(|(_, epoch)| epoch).filter(|epoch| *epoch > 0) {
+                    Some(epoch) => Query::EndOfEpoch(epoch),
+                    None => Query::Place(v1::OffsetPlace::Earliest.into()),
+                };
+                // Last, and for each partition, so that all have the same number of results.
+                let end = v1::OffsetQuery { partition: key.partition.index.0, query: Some(end) };
+                queries(key.partition.index, query.position).into_iter().chain([end])
+            })
             .collect(),
     };
     let per_partition = request.queries.len() / query.partitions.len().max(1);
@@ -109,8 +122,16 @@ pub(super) async fn find_start(caller: Session, query: StartQuery) -> Found {
     };
     let results = listed.results.chunks(per_partition.max(1)).map(Some).chain(std::iter::repeat(None));
     let found = query.partitions.iter().zip(results);
-    let start = |committed, results: Option<&[v1::OffsetResult]>| {
-        place(committed, query.position, results.ok_or_else(missing_result)?)
+    let start = |wanted: Option<Position>, results: Option<&[v1::OffsetResult]>| {
+        let (end, bounds) = results.and_then(<[_]>::split_last).ok_or_else(missing_result)?;
+        let valid = match (wanted, &end.result) {
+            (Some((offset, Some(1..))), Some(Lookup::Found(end))) => {
+                Some(offset.min(Offset(end.offset.unwrap_or(0))))
+            }
+            (_, Some(Lookup::Error(error))) => return Err(from_detail(error.clone())),
+            _ => wanted.map(|(offset, _)| offset),
+        };
+        place(valid, query.position, bounds)
     };
     Found::Start(found.map(|((key, committed), results)| (*key, start(*committed, results))).collect())
 }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::token::Token;
 use crate::ReadSession;
-use crate::read::{ELECTION_PATIENCE, may_pass};
+use crate::read::{ELECTION_PATIENCE, epoch_or_0, may_pass};
 use highwater_gateway::convert::broker_error::from_detail;
 use highwater_gateway::forward::{CallKind, missing_result, timed_out};
 use highwater_gateway::to;
@@ -43,8 +43,8 @@ pub(super) enum Interruption {
     Failed(BrokerError),
 }
 
-/// A group's offset in a partition, unless it is unknown or a transaction may still change it.
-pub(super) type Committed = Result<Option<i64>, BrokerError>;
+/// A group's offset in a partition with its leader epoch or 0, unless it is unknown or a transaction may still change it.
+pub(super) type Committed = Result<Option<(i64, u32)>, BrokerError>;
 
 impl Interruption {
     /// Separates a change from a failure. With a change, the value is empty.
@@ -235,7 +235,10 @@ impl<'a> Member<'a> {
         }
         let convert = |found: v1::CommittedOffset| match found.error {
             // Kafka's clients can commit a negative offset, which stands for none.
-            None => Ok(found.offset.filter(|offset| *offset >= 0)),
+            None => Ok(found
+                .offset
+                .filter(|offset| *offset >= 0)
+                .map(|offset| (offset, epoch_or_0(found.leader_epoch)))),
             Some(error) => Err(from_detail(error.with_topic(found.topic).with_partition(found.partition))),
         };
         Ok(offsets.into_iter().map(convert).collect())
@@ -249,7 +252,7 @@ impl<'a> Member<'a> {
             ends.push(offset);
         }
         for (committed, end) in self.committed(partitions).await?.into_iter().zip(ends) {
-            if committed? < Some(end) {
+            if committed?.is_none_or(|(offset, _)| offset < end) {
                 return Ok(false);
             }
         }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::member::Member;
 use super::token::{Owned, Token};
-use crate::read::{Page, PageOptions, PageReader, Position, may_pass};
+use crate::read::{OnLoss, Page, PageOptions, PageReader, Position, Reliance, may_pass};
 use crate::start_offset::{StartOffset, place};
 use highwater_gateway::convert;
 
@@ -50,6 +50,7 @@ impl<'a> OwnedPartitions<'a> {
         let mut reader = PageReader::new(session.clone(), self.next.topics.clone(), self.next.record_bytes);
         (reader.is_encoded, reader.bytes_wanted) =
             (session.broker.groups().supports_encoded_records(), bytes_wanted);
+        reader.on_loss = OnLoss::FailPartition;
         let mut backoff = session.read_backoff();
         loop {
             let errors = self.find_positions().await?;
@@ -78,8 +79,12 @@ impl<'a> OwnedPartitions<'a> {
 
     fn positions(&self) -> Vec<Position> {
         let read = self.next.owned.iter().filter(|owned| self.is_subscribed(owned));
-        read.filter_map(|owned| Some(Position::new(owned.topic as usize, owned.partition, owned.page_end?)))
-            .collect()
+        let position = |owned: &Owned| {
+            let mut at = Position::new(owned.topic as usize, owned.partition, owned.page_end?);
+            at.leader_epoch = owned.leader_epoch;
+            Some(at)
+        };
+        read.filter_map(position).collect()
     }
 
     /// Takes over the reader's offsets and the order of its turns.
@@ -89,7 +94,12 @@ impl<'a> OwnedPartitions<'a> {
         for at in &reader.positions {
             let (page_start, page_end) = (at.first_in_page.unwrap_or(at.offset), Some(at.offset));
             let owned = unread.remove(&(at.topic, at.partition));
-            self.next.owned.extend(owned.map(|owned| Owned { page_start, page_end, ..owned }));
+            self.next.owned.extend(owned.map(|owned| Owned {
+                page_start,
+                page_end,
+                leader_epoch: at.leader_epoch,
+                ..owned
+            }));
         }
         self.next.owned.extend(unread.into_values());
         self.next.record_bytes = reader.record_bytes;
@@ -101,13 +111,13 @@ impl<'a> OwnedPartitions<'a> {
         let mut errors = Vec::new();
         let unknown = self.indexes_of(|owned| owned.page_end.is_none());
         let unused = self.continue_at_committed(unknown, &mut errors).await?;
-        let starts = self.look_up(unused, &mut errors).await;
+        let starts = self.look_up(unused.into_iter().map(|index| (index, None)).gather(), &mut errors).await;
         // If this node was paused, a retry has committed a start since. The later one found here would skip records.
         let found: Vec<usize> = starts.keys().copied().collect();
         let mut commits = Vec::new();
         for index in self.continue_at_committed(found, &mut errors).await? {
             let offset = starts[&index].offset.0;
-            self.next.owned[index].continue_at(offset);
+            self.next.owned[index].continue_at(offset, 0);
             commits.push(self.next.commit_of(&self.next.owned[index], offset));
         }
         self.member.commit(commits, None).await?;
@@ -124,7 +134,7 @@ impl<'a> OwnedPartitions<'a> {
         let (offsets, mut without) = (self.member.committed(names).await?, Vec::new());
         for (index, committed) in indexes.into_iter().zip(offsets) {
             match committed {
-                Ok(Some(offset)) => self.next.owned[index].continue_at(offset),
+                Ok(Some((offset, epoch))) => self.next.owned[index].continue_at(offset, epoch),
                 Ok(None) => without.push(index),
                 Err(error) => errors.push(error),
             }
@@ -132,10 +142,10 @@ impl<'a> OwnedPartitions<'a> {
         Ok(without)
     }
 
-    /// Finds the offset in each log that is nearest to the partition's position, or to the start if it has none.
-    async fn look_up(&self, indexes: Vec<usize>, errors: &mut Vec<BrokerError>) -> Starts {
+    /// Finds the offset in each log that is nearest to a wanted one, or to the start if there is none.
+    async fn look_up(&self, wanted: BTreeMap<usize, Option<Offset>>, errors: &mut Vec<BrokerError>) -> Starts {
         let mut by_topic: BTreeMap<usize, (Vec<usize>, Vec<u32>)> = BTreeMap::new();
-        for index in indexes {
+        for index in wanted.keys().copied() {
             let Owned { topic, partition, .. } = self.next.owned[index];
             let (indexes, partitions) = by_topic.entry(topic as usize).or_default();
             indexes.push(index);
@@ -148,8 +158,7 @@ impl<'a> OwnedPartitions<'a> {
         let (answers, mut starts) = (join_all(calls).await, Starts::new());
         let indexes = by_topic.values().flat_map(|(indexes, _)| indexes);
         for (index, bounds) in indexes.zip(answers.into_iter().flatten()) {
-            let position = self.next.owned[*index].page_end.map(Offset);
-            match bounds.and_then(|bounds| place(position, self.start, &bounds)) {
+            match bounds.and_then(|bounds| place(wanted[index], self.start, &bounds)) {
                 Ok(start) => {
                     starts.insert(*index, start);
                 }
@@ -159,14 +168,23 @@ impl<'a> OwnedPartitions<'a> {
         starts
     }
 
-    /// Moves the positions that the page found outside their logs to the nearest end. Returns the number of records
-    /// that retention has deleted unread.
+    /// Moves the positions that the page found outside their logs to the nearest end, and those among lost records to
+    /// the first new one. Returns the number of records that retention has deleted unread.
     pub(super) async fn move_into_logs(&mut self, page: &mut Page) -> Result<u64, BrokerError> {
-        let outside = self.take_out_of_range(page);
+        let mut outside = BTreeMap::new();
+        for index in self.take_out_of_range(page) {
+            let owned @ Owned { partition, page_start: offset, leader_epoch, .. } = self.next.owned[index];
+            let at = Reliance { partition, offset, leader_epoch };
+            match self.member.session.last_valid_offset(self.next.topic_of(&owned), at).await {
+                Ok(valid) => _ = outside.insert(index, Some(Offset(valid))),
+                Err(error) => page.errors.push(error),
+            }
+        }
         let (mut lost, mut rewinds) = (0_u64, Vec::new());
         let starts = self.look_up(outside, &mut page.errors).await;
         for (index, StartOffset { offset: Offset(offset), lost_records }) in starts {
-            let mut owned = Owned { page_start: offset, page_end: Some(offset), ..self.next.owned[index] };
+            let mut owned =
+                Owned { page_start: offset, page_end: Some(offset), leader_epoch: 0, ..self.next.owned[index] };
             // The log has lost its end. The coordinator would take the next commits for late ones, and ignore them.
             if owned.committed > Some(offset) {
                 owned.committed = Some(offset);

@@ -22,8 +22,8 @@ const VERSION: u32 = 1;
 const TEXT_BYTES_MAX: usize = 512 << 10;
 /// More than the name and the id of any topic. They are copied for each partition.
 const TOPIC_BYTES_MAX: usize = 512;
-/// Most that a partition's three offsets take.
-const OFFSETS_BYTES: usize = 30;
+/// Most that a partition's three offsets and its epoch take.
+const OFFSETS_BYTES: usize = 36;
 /// Most that the other numbers of a token and of its response take.
 const NUMBERS_BYTES: usize = 80;
 const LEASE_MS_DEFAULT: u32 = 5 * 60 * 1000;
@@ -87,6 +87,9 @@ pub(super) struct Owned {
     /// The offset after the records that came with the token. `None` if the group's offset must be looked up.
     #[prost(int64, optional, tag = 5)]
     pub(super) page_end: Option<i64>,
+    /// The leader epoch in which these offsets were last valid, or 0. It reveals that the log has lost records.
+    #[prost(uint32, tag = 6)]
+    pub(super) leader_epoch: u32,
 }
 
 impl Token {
@@ -214,7 +217,15 @@ impl Token {
 
     pub(super) fn commit_of(&self, owned: &Owned, offset: i64) -> v1::OffsetCommit {
         let Topic { name, id } = self.topic_of(owned).clone();
-        v1::OffsetCommit { topic: name, topic_id: id, partition: owned.partition, offset, ..Default::default() }
+        let leader_epoch = Some(owned.leader_epoch.into()).filter(|epoch| *epoch > 0);
+        v1::OffsetCommit {
+            topic: name,
+            topic_id: id,
+            partition: owned.partition,
+            offset,
+            leader_epoch,
+            ..Default::default()
+        }
     }
 
     pub(super) fn name_of(&self, owned: &Owned) -> v1::TopicPartitions {
@@ -225,9 +236,9 @@ impl Token {
 
 impl Owned {
     /// Continues at the group's offset. If that has not moved, the offsets without records are not read again.
-    pub(super) fn continue_at(&mut self, committed: i64) {
+    pub(super) fn continue_at(&mut self, committed: i64, leader_epoch: u32) {
         if self.committed != Some(committed) {
-            (self.committed, self.page_start) = (Some(committed), committed);
+            (self.committed, self.page_start, self.leader_epoch) = (Some(committed), committed, leader_epoch);
         }
         self.page_end = Some(self.page_start);
     }

@@ -73,28 +73,47 @@ impl ReadSession {
         mut reliances: Vec<Reliance>,
     ) -> BoxFuture<'a, Result<Unchecked, BrokerError>> {
         reliances.retain(|at| at.can_be_checked());
-        let query = |at: &Reliance| {
-            let query = Some(Query::EndOfEpoch(at.leader_epoch.into()));
-            vec![v1::OffsetQuery { partition: at.partition, query }]
-        };
-        let queries: Vec<_> = reliances.iter().map(query).collect();
         Box::pin(async move {
-            let (answers, mut unchecked) = (self.look_up(topic, &queries).await, Unchecked::new());
-            for (at, answer) in reliances.into_iter().zip(answers) {
-                let end = answer.and_then(|results| match results.first().and_then(|it| it.result.as_ref()) {
-                    Some(Lookup::Found(found)) => Ok(found.offset),
-                    _ => Err(missing_result()),
-                });
+            let (ends, mut unchecked) = (self.ends_of_epochs(topic, &reliances).await, Unchecked::new());
+            for (at, end) in reliances.into_iter().zip(ends) {
                 match end {
                     Ok(Some(end)) if end >= at.offset => {}
                     Ok(Some(end)) => return Err(at.lost_from(topic, end)),
-                    // The leader has not even reached the cursor's epoch.
-                    Ok(None) => return Err(of_other_history(topic)),
+                    Ok(None) => {
+                        return Err(of_other_history(topic).with_partition(PartitionIndex(at.partition)));
+                    }
                     Err(error) => _ = unchecked.insert(at.partition, error),
                 }
             }
             Ok(unchecked)
         })
+    }
+
+    /// Returns the reader's offset, or that of the first lost record below it. Another history shares no record for sure.
+    pub(crate) async fn last_valid_offset(&self, topic: &Topic, at: Reliance) -> Result<i64, BrokerError> {
+        if !at.can_be_checked() {
+            return Ok(at.offset);
+        }
+        let end = self.ends_of_epochs(topic, &[at]).await.pop().ok_or_else(missing_result)??;
+        Ok(end.unwrap_or(0).min(at.offset))
+    }
+
+    /// Returns where each reader's epoch ends in its log, or `None` if the leader has not even reached that epoch.
+    async fn ends_of_epochs(
+        &self,
+        topic: &Topic,
+        reliances: &[Reliance],
+    ) -> Vec<Result<Option<i64>, BrokerError>> {
+        let query = |at: &Reliance| {
+            let query = Some(Query::EndOfEpoch(at.leader_epoch.into()));
+            vec![v1::OffsetQuery { partition: at.partition, query }]
+        };
+        let queries: Vec<_> = reliances.iter().map(query).collect();
+        let end = |results: Vec<v1::OffsetResult>| match results.first().and_then(|it| it.result.as_ref()) {
+            Some(Lookup::Found(found)) => Ok(found.offset),
+            _ => Err(missing_result()),
+        };
+        self.look_up(topic, &queries).await.into_iter().map(|answer| answer.and_then(end)).collect()
     }
 
     /// Like [`ReadSession::check_logs`], but also fails if a log cannot be checked.

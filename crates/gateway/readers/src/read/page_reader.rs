@@ -56,10 +56,19 @@ pub(crate) struct PageReader {
     pub(crate) is_encoded: bool,
     /// The size at which pages end, if it is below the client's limit. A larger record gets a page of its own.
     pub(crate) bytes_wanted: Option<usize>,
-    /// Whether a page fails if a log has lost records that a position has passed. Only for a single topic.
-    pub(super) checks_logs: bool,
+    pub(crate) on_loss: OnLoss,
     /// Number of pages in a row with nothing but errors.
     failed_pages: u32,
+}
+
+/// What happens if a log has lost records that a position has passed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnLoss {
+    Ignore,
+    /// Only for a single topic.
+    FailPage,
+    /// The partition has the error `OFFSET_OUT_OF_RANGE` in the page.
+    FailPartition,
 }
 
 /// A topic, as it also stands in a token.
@@ -82,7 +91,7 @@ pub(crate) struct Position {
     /// Offset of the partition's first record in the latest page.
     pub(crate) first_in_page: Option<i64>,
     /// The epoch in which `offset` was last valid, or 0.
-    pub(super) leader_epoch: u32,
+    pub(crate) leader_epoch: u32,
     state: State,
     has_had_turn: bool,
     remaining: u64,
@@ -136,13 +145,13 @@ impl PageReader {
             record_bytes,
             is_encoded: false,
             bytes_wanted: None,
-            checks_logs: false,
+            on_loss: OnLoss::Ignore,
             failed_pages: 0,
         }
     }
 
     /// Waits for at most `wait` if no record matches yet and no partition has failed. Fails only without the right to
-    /// read, and as `checks_logs` says. The positions are then of no use, and neither are they if the future is dropped.
+    /// read, and as `on_loss` says. The positions are then of no use, and neither are they if the future is dropped.
     pub(crate) async fn next_page(
         &mut self,
         options: &PageOptions,
@@ -169,8 +178,10 @@ impl PageReader {
             let mut has_advanced = false;
             for mut answer in answers {
                 meter.count(answer.memory.bytes());
-                if self.checks_logs {
-                    self.check_logs(&mut answer).await?;
+                match self.on_loss {
+                    OnLoss::Ignore => {}
+                    OnLoss::FailPage => self.check_logs(&mut answer).await?,
+                    OnLoss::FailPartition => self.check_each_log(&mut answer).await,
                 }
                 has_advanced |= self.add(&mut draft, answer).await;
             }
@@ -295,6 +306,22 @@ impl PageReader {
                 memory: session.outbound().count(bytes),
             }
         })
+    }
+
+    /// Replaces the results of the partitions whose logs have lost records, or cannot be checked now.
+    async fn check_each_log(&self, answer: &mut Answer) {
+        let mut checks = Vec::new();
+        for (index, result) in &mut answer.results {
+            let (at, topic) = (self.positions[*index].reliance(), &self.topics[self.positions[*index].topic]);
+            if result.as_ref().is_ok_and(|data| at.is_in_doubt(Ok(data.leader_epoch))) {
+                checks.push(async move {
+                    if let Err(error) = self.session.require_logs(topic, vec![at]).await {
+                        *result = Err(error);
+                    }
+                });
+            }
+        }
+        join_all(checks).await;
     }
 
     /// Replaces the results of the partitions that need a check, but cannot get it now.

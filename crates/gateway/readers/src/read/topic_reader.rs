@@ -236,7 +236,7 @@ impl TopicReader {
 
 fn page_reader(session: &ReadSession, topic: Topic, positions: Vec<Position>, record_bytes: u32) -> PageReader {
     let mut pages = PageReader::new(session.clone(), vec![topic], record_bytes);
-    (pages.positions, pages.checks_logs) = (positions, true);
+    (pages.positions, pages.on_loss) = (positions, super::OnLoss::FailPage);
     pages
 }
 
