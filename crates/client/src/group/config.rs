@@ -67,7 +67,7 @@ impl GroupConsumerConfig {
             assignor: None,
             rebalance_timeout: Duration::from_secs(60),
             start: StartPosition::Earliest,
-            out_of_range: OutOfRange::Earliest,
+            out_of_range: OutOfRange::Fail,
             buffer_bytes: 8 << 20,
             push_bytes_max: 0,
             commit: CommitMode::OnNext { interval: Duration::from_secs(1) },

@@ -39,6 +39,11 @@ pub enum CliError {
     NoRecordOfKey { key: String },
     #[error("queue {queue:?} cannot be brought back: {reason}")]
     QueueNotBack { queue: String, reason: String },
+    #[error(
+        "group {group} cannot continue, because records are gone: {cause}; to go on without them, run `highwater group \
+         reset {group} --topic TOPIC --partition N --to OFFSET --execute`"
+    )]
+    GroupMissedRecords { group: String, cause: Box<ClientError> },
     /// Ctrl-C interrupted `produce` before the end of its input.
     #[error("stopped before the end of the input")]
     InputInterrupted,

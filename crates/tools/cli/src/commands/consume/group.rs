@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use clap::Args;
 use highwater_client::{
-    Client, ClientError, CommitMode, GroupConsumer, GroupConsumerConfig, OffsetCommit, StartPosition,
-    TopicPartition,
+    Client, ClientError, CommitMode, ErrorCode, GroupConsumer, GroupConsumerConfig, OffsetCommit,
+    StartPosition, TopicPartition,
 };
 use highwater_types::Offset;
 use highwater_types::time_text::parse_duration;
@@ -128,7 +128,12 @@ pub(super) async fn run(args: ConsumeArgs, group: String, client: &Client) -> Re
             // the first error is reported, so ignore errors from closing.
             printed.finish_reporting();
             let _ = member.consumer.close().await;
-            Err(error)
+            Err(match error {
+                CliError::Client(cause) if cause.code() == Some(ErrorCode::OffsetOutOfRange) => {
+                    CliError::GroupMissedRecords { group, cause: Box::new(cause) }
+                }
+                error => error,
+            })
         }
     }
 }
