@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use highwater_records::{Header, Record};
-use highwater_types::PartitionIndex;
+use highwater_types::{PartitionIndex, TimestampMs};
 
 use crate::{ClientError, ConsumedBatch, ConsumedRecord, Consumer};
 
-/// A topic as a table: a record sets its key, and a tombstone deletes it. Records without a key are ignored. Each key must stay
-/// in one partition, because partitions have no common order.
+/// A topic as a table: a record sets its key, and a tombstone deletes it. Records without a key are ignored. Partitions have no
+/// common order, so if a key is in several, as after partitions were added, its record with the latest timestamp counts.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -39,7 +39,12 @@ pub struct Table {
     consumer: Consumer,
     rows: BTreeMap<Bytes, ConsumedRecord>,
     held_back: u64,
+    /// While the table loads: the last tombstone of each deleted key, which outdates older values in other partitions.
+    tombstones: Option<BTreeMap<Bytes, Stamp>>,
 }
+
+/// Orders a key's records in different partitions. At the same time, the added partition wins.
+type Stamp = (TimestampMs, PartitionIndex);
 
 impl Table {
     /// Reads until the consumer has been at the end of each of its partitions. [`Client::table`](crate::Client::table) does this
@@ -51,7 +56,8 @@ impl Table {
         // These ends alone would not do, because compaction may remove a record in favor of a later one.
         let mut behind = consumer.log_ends().await?;
         let held_back = behind.iter().map(|(_, ends)| ends.held_back()).sum();
-        let mut table = Self { consumer, rows: BTreeMap::new(), held_back };
+        let tombstones = (behind.len() > 1).then(BTreeMap::new);
+        let mut table = Self { consumer, rows: BTreeMap::new(), held_back, tombstones };
         while !behind.is_empty() {
             let batch = table.update().await?;
             if batch.next_offset >= batch.high_watermark {
@@ -60,6 +66,7 @@ impl Table {
                 });
             }
         }
+        table.tombstones = None;
         Ok(table)
     }
 
@@ -91,9 +98,20 @@ impl Table {
 
     fn apply(&mut self, partition: PartitionIndex, record: &Record) {
         let Some(key) = &record.key else { return };
-        let Some(value) = &record.value else { return drop(self.rows.remove(key)) };
         // A slice would keep its whole batch in memory.
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
+        if let Some(tombstones) = &mut self.tombstones {
+            let row = self.rows.get(key).map(|row| (row.record.timestamp, row.partition));
+            let (known, stamp) = (row.or(tombstones.get(key).copied()), (record.timestamp, partition));
+            if known.is_some_and(|known| known.1 != partition && known > stamp) {
+                return;
+            }
+            match record.value {
+                Some(_) => tombstones.remove(key),
+                None => tombstones.insert(copy(key), stamp),
+            };
+        }
+        let Some(value) = &record.value else { return drop(self.rows.remove(key)) };
         let headers =
             record.headers.iter().map(|header| Header::new(copy(&header.key), header.value.as_ref().map(copy)));
         let key = copy(key);
