@@ -44,6 +44,15 @@ pub enum CliError {
          reset {group} --topic TOPIC --partition N --to OFFSET --execute`"
     )]
     GroupMissedRecords { group: String, cause: Box<ClientError> },
+    #[error(
+        "cannot read {topic} to find the partitions of the keys, so nothing was sent: {cause}; --partition names one"
+    )]
+    KeysNotLocated { topic: String, cause: Box<ClientError> },
+    #[error(
+        "found no committed record of {} in {topic}, such as {example:?}; compare the spelling, the encoding and the topic",
+        crate::output::counted(*count, "key")
+    )]
+    KeysNotFound { topic: String, count: u64, example: String },
     /// Ctrl-C interrupted `produce` before the end of its input.
     #[error("stopped before the end of the input")]
     InputInterrupted,

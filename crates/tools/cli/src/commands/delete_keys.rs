@@ -1,9 +1,9 @@
-//! The part of `highwater topic erase` that handles records: reads a list of keys, and deletes each one where it is.
+//! Finds the partitions of keys for `highwater topic erase` and `produce --tombstones`, so that each is deleted where it is.
 //!
 //! It never hashes a key, because clients disagree on the hash, and partitions may have been added. Nor does it send a
 //! tombstone to every partition: a reader of the whole topic could apply that one after the key's next value.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal as _, Read as _};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -23,6 +23,11 @@ use crate::output::say;
 
 /// Keys of records.
 pub type Keys = BTreeSet<Bytes>;
+
+/// The keys that have a record, each with whether it has a value.
+pub type FoundKeys = BTreeMap<Bytes, bool>;
+/// The partitions in which each key has a value.
+pub(crate) type KeyPlaces = BTreeMap<Bytes, Vec<PartitionIndex>>;
 
 /// Options that name keys.
 #[derive(Debug, Args)]
@@ -72,7 +77,24 @@ impl KeyArgs {
     }
 }
 
-/// Writes a tombstone for each of the keys that has a value in the partition, and returns these keys. Reads at least up to
+/// Reads a whole topic.
+pub(crate) async fn find_places(
+    client: &Client,
+    topic: &str,
+    partitions: u32,
+) -> Result<KeyPlaces, ClientError> {
+    let mut places = KeyPlaces::new();
+    for partition in (0..partitions).map(PartitionIndex) {
+        for (key, has_value) in find(client, topic, partition, Offset::ZERO, None).await? {
+            if has_value {
+                places.entry(key).or_default().push(partition);
+            }
+        }
+    }
+    Ok(places)
+}
+
+/// Writes a tombstone for each of the keys that has a value in the partition, and returns what it found. Reads at least up to
 /// `end`, exclusive, which no open transaction may precede. May be repeated.
 pub fn delete_keys<'a>(
     client: &'a Client,
@@ -80,12 +102,12 @@ pub fn delete_keys<'a>(
     partition: PartitionIndex,
     end: Offset,
     keys: &'a Keys,
-) -> Pin<Box<dyn Future<Output = Result<Keys, CliError>> + 'a>> {
+) -> Pin<Box<dyn Future<Output = Result<FoundKeys, CliError>> + 'a>> {
     Box::pin(async move {
-        let found = find(client, topic, partition, end, keys).await?;
-        if !found.is_empty() {
+        let found = find(client, topic, partition, end, Some(keys)).await?;
+        if found.values().any(|has_value| *has_value) {
             let producer = client.producer(ProducerConfig::default())?;
-            for key in &found {
+            for (key, _) in found.iter().filter(|(_, has_value)| **has_value) {
                 let tombstone =
                     ProducerRecord { partition: Some(partition), ..ProducerRecord::tombstone(key.clone()) };
                 drop(producer.send(topic, tombstone).await?);
@@ -101,22 +123,21 @@ async fn find(
     topic: &str,
     partition: PartitionIndex,
     end: Offset,
-    keys: &Keys,
-) -> Result<Keys, ClientError> {
+    only: Option<&Keys>,
+) -> Result<FoundKeys, ClientError> {
     let config = ConsumerConfig {
         out_of_range: OutOfRange::Earliest,
         ..ConsumerConfig::starting_at(StartPosition::Earliest)
     };
     let mut consumer = client.consumer(topic, &[partition], config).await?;
-    let mut found = Keys::new();
+    let mut found = FoundKeys::new();
     loop {
         let batch = consumer.next_batch().await?.ok_or(ClientError::Closed)?;
         for record in &batch.records {
-            let Some(key) = record.key.as_ref().and_then(|key| keys.get(key)) else { continue };
-            match record.value {
-                Some(_) => found.insert(key.clone()),
-                None => found.remove(key),
-            };
+            if let Some(key) = record.key.as_ref().filter(|key| only.is_none_or(|only| only.contains(*key))) {
+                // A slice would keep its whole batch in memory.
+                found.insert(Bytes::copy_from_slice(key), record.value.is_some());
+            }
         }
         // Compaction may have removed a value below `end` in favor of a later one.
         if batch.next_offset >= end.max(batch.high_watermark) {

@@ -93,7 +93,7 @@ pub struct ProduceArgs {
     /// Like --if-unchanged-since 0: write only if the key has no record
     #[arg(long, conflicts_with = "if_unchanged_since", conflicts_with_all = UNCONDITIONAL)]
     if_new: bool,
-    /// Print only errors, warnings about --tombstones or line endings and, with --print-acks, acknowledgements
+    /// Print only errors, warnings about line endings and, with --print-acks, acknowledgements
     #[arg(long, short)]
     quiet: bool,
 }
@@ -126,13 +126,7 @@ async fn produce(mut args: ProduceArgs, client: &Client, format: OutputFormat) -
     // Fail immediately if the topic does not exist or no server responds. Later errors are retried.
     let topic = client.admin().describe_topic(&args.topic, false).await?;
     args.record_options.check_partition(&topic)?;
-    if args.record_options.can_miss_keys(&topic) {
-        say(&format!(
-            "warning: a tombstone goes to the partition that murmur2 chooses, and misses values that are in another one, \
-             such as those from librdkafka; `highwater topic erase {}` finds keys in all partitions",
-            topic.name
-        ));
-    }
+    args.record_options.find_keys(client, &topic).await?;
     let encoder = RecordEncoder::fetch(args.schemas, &client.admin()).await?;
     args.record_options.encode_key(&encoder)?;
     let config = ProducerConfig {

@@ -259,7 +259,14 @@ impl Reader {
 
     /// Returns false if the receiver has been dropped.
     fn send_record(&self, file: usize, line: u64, record: ProducerRecord) -> bool {
-        self.send(Item::Record(InputLocation { file, line: Some(line) }, self.record_options.complete(record)))
+        let (location, record) =
+            (InputLocation { file, line: Some(line) }, self.record_options.complete(record));
+        match self.record_options.places_of(&record) {
+            [] => self.send(Item::Record(location, record)),
+            places => places.iter().all(|place| {
+                self.send(Item::Record(location, ProducerRecord { partition: Some(*place), ..record.clone() }))
+            }),
+        }
     }
 
     fn unreadable(&self, file: usize, cause: io::Error) -> CliError {

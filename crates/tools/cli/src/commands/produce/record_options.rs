@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use clap::Args;
 use highwater_client::v1::TopicDescription;
-use highwater_client::{ClientError, Header, ProducerRecord};
+use highwater_client::{Client, ClientError, Header, ProducerRecord};
 use highwater_types::PartitionIndex;
 
 use super::record_encoder::RecordEncoder;
+use crate::commands::delete_keys::{KeyPlaces, find_places};
 use crate::error::CliError;
 
 #[derive(Debug, Clone, Default, Args)]
@@ -14,7 +15,8 @@ pub(crate) struct RecordOptions {
     /// Split each line at this separator into a key and a value; \t is a tab
     #[arg(long, short = 'K', value_name = "TEXT", value_parser = parse_separator)]
     key_separator: Option<String>,
-    /// Treat each line as a key, and delete it from one partition of a compacted topic. See also `topic erase`
+    /// Treat each line as a key, and delete it from a compacted topic. If that has several partitions, reads it first to
+    /// find the keys, unless you name a --partition. See also `topic erase`
     #[arg(long, conflicts_with_all = ["key_separator", "key", "format"])]
     tombstones: bool,
     /// Use this key for records without one, including lines that do not contain the key separator
@@ -26,6 +28,8 @@ pub(crate) struct RecordOptions {
     /// Send all records to this partition, regardless of their keys
     #[arg(long, short, value_name = "N")]
     partition: Option<u32>,
+    #[arg(skip)]
+    key_places: KeyPlaces,
 }
 
 impl RecordOptions {
@@ -44,10 +48,25 @@ impl RecordOptions {
         self.needs_key_in_each_line() && (line.is_empty() || is_blank)
     }
 
-    /// Returns whether tombstones may go to other partitions than the values of their keys.
-    pub(super) fn can_miss_keys(&self, topic: &TopicDescription) -> bool {
+    /// Finds the values that tombstones must reach. Clients hash keys differently, and partitions may have been added.
+    pub(super) async fn find_keys(
+        &mut self,
+        client: &Client,
+        topic: &TopicDescription,
+    ) -> Result<(), CliError> {
         let is_keyed = topic.configs.iter().any(|entry| entry.name == "keyed" && entry.value == "true");
-        self.tombstones && self.partition.is_none() && topic.partitions.len() > 1 && !is_keyed
+        let partitions = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
+        if self.tombstones && self.partition.is_none() && partitions > 1 && !is_keyed {
+            self.key_places = find_places(client, &topic.name, partitions).await.map_err(|cause| {
+                CliError::KeysNotLocated { topic: topic.name.clone(), cause: Box::new(cause) }
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns the partitions in which a tombstone's key has a value.
+    pub(super) fn places_of(&self, record: &ProducerRecord) -> &[PartitionIndex] {
+        record.key.as_ref().and_then(|key| self.key_places.get(key)).map_or(&[], Vec::as_slice)
     }
 
     /// Returns an error if the partition given with `--partition` does not exist.
