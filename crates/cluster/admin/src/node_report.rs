@@ -63,6 +63,14 @@ impl Admin {
         };
         report.faults.extend(full.and_then(|full| full.fault(self.cluster.node())));
         let image = self.cluster.image();
+        report.faults.extend(self.replicas.partitions().iter().find_map(|partition| {
+            let (id, status) = (partition.id(), partition.log().history().status());
+            let is_due = status.erased_below < partition.compaction_goals().erase_below
+                || status.keys_erased_below < partition.erasure_goal();
+            let failure = status.failure.filter(|_| is_due)?;
+            let name = format!("{}-{}", image.topic(id.topic)?.name, id.index);
+            Some(NodeFault::failing_erasure(self.cluster.node(), &name, &failure))
+        }));
         for (id, group) in groups {
             let (status, size) = (group.status(), group.log().size_bytes());
             report.data_bytes += size;

@@ -14,11 +14,12 @@ const LINK_BROKEN: &str = "link_broken";
 const LINK_SLOW: &str = "link_slow";
 const PORT_BLOCKED: &str = "port_blocked";
 const MEMORY_SHORT: &str = "memory_short";
+const ERASURE_FAILING: &str = "erasure_failing";
 
 /// A fault of a node that still runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeFault {
-    /// One of [`NodeFault::KINDS`] or `disk_full`, unless it comes from a later version.
+    /// One of [`NodeFault::KINDS`], `disk_full` or `erasure_failing`, unless it comes from a later version.
     pub kind: String,
     /// The cause, with the node.
     pub message: String,
@@ -43,6 +44,15 @@ impl NodeFault {
         let slow_links = faults.slow_links.into_iter().map(Self::slow_link);
         let ports = faults.blocked_ports.into_iter().map(|port| Self::blocked_port(node, port));
         disk.into_iter().chain(clock).chain(broken_links).chain(slow_links).chain(ports).collect()
+    }
+
+    /// Describes that a node cannot remove erased records from the files of a partition.
+    pub fn failing_erasure(node: NodeId, partition: &str, failure: &str) -> Self {
+        Self::new(
+            ERASURE_FAILING,
+            format!("node {node} still has erased records of {partition}: {failure}"),
+            "the node tries again; it needs free disk space for one segment, plus 64 MiB",
+        )
     }
 
     fn disk(node: NodeId, fault: DiskFault) -> Self {

@@ -57,6 +57,8 @@ pub enum FindingKind {
     /// A node runs, but no other node can connect to one of its client ports.
     PortBlocked,
     MemoryShort,
+    /// A node cannot remove erased records from its files.
+    ErasureFailing,
     PartitionsUnderReplicated,
     /// The nodes report a problem that this program does not recognize.
     Other,
