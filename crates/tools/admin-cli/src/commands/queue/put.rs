@@ -11,6 +11,7 @@ use highwater_cli::examples;
 use highwater_cli::output::{counted, escaped, print_json, print_text, say};
 use highwater_cli::retry_notice::RetryNotice;
 use highwater_client::{Client, ClientError, NewMessage, Queue};
+use highwater_types::text_file::as_utf8;
 use highwater_types::time_text::parse_duration;
 use serde_json::json;
 
@@ -62,10 +63,12 @@ pub(super) async fn run(args: PutArgs, client: &Client, format: OutputFormat) ->
         if io::stdin().is_terminal() {
             say("type one message per line; Ctrl-D ends the input");
         }
-        let mut input = BufReader::with_capacity(BUFFER_BYTES, io::stdin());
+        let unreadable = |cause| CliError::Unreadable { name: "stdin".to_owned(), cause };
+        let text = tokio::task::block_in_place(|| as_utf8(io::stdin().lock())).map_err(unreadable)?;
+        let mut input = BufReader::with_capacity(BUFFER_BYTES, text);
         loop {
             let lines = tokio::task::block_in_place(|| read_lines(&mut input));
-            let lines = lines.map_err(|cause| CliError::Unreadable { name: "stdin".to_owned(), cause })?;
+            let lines = lines.map_err(unreadable)?;
             if lines.is_empty() {
                 break;
             }
@@ -106,11 +109,13 @@ fn read_lines<R: Read>(input: &mut BufReader<R>) -> io::Result<Vec<Vec<u8>>> {
         if input.read_until(b'\n', &mut line)? == 0 {
             break;
         }
-        if line.last() == Some(&b'\n') {
-            line.pop();
+        if line.pop_if(|last| *last == b'\n').is_some() {
             line.pop_if(|last| *last == b'\r');
+            lines.push(line);
+        } else {
+            // A file whose lines end with carriage returns arrives here as a whole.
+            lines.extend(line.strip_suffix(b"\r").unwrap_or(&line).split(|byte| *byte == b'\r').map(Vec::from));
         }
-        lines.push(line);
     }
     Ok(lines)
 }
