@@ -1,6 +1,7 @@
 //! Prints results to stdout, as text or JSON, and everything else to stderr.
 
 mod abbreviate;
+mod json;
 mod live_line;
 mod progress_bar;
 mod screen;
@@ -16,6 +17,7 @@ use crate::error::CliError;
 
 pub use abbreviate::abbreviated;
 pub use highwater_types::wording::{bytes, counted, escaped, escaped_bytes, escaped_lines, name_list, span};
+pub use json::write_json;
 pub use live_line::{StderrAboveLiveLine, clear_live_line, print_above};
 pub use progress_bar::ProgressBar;
 pub use screen::{Screen, Tone};
@@ -26,7 +28,7 @@ pub use table::{Cell, Table};
 /// Prints a result as indented JSON, followed by a newline.
 pub fn print_json(value: &impl Serialize) -> Result<(), CliError> {
     let mut out = io::stdout().lock();
-    serde_json::to_writer_pretty(&mut out, value).map_err(io::Error::from)?;
+    json::write_indented_json(&mut out, value)?;
     out.write_all(b"\n")?;
     Ok(out.flush()?)
 }

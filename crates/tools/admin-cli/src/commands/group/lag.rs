@@ -130,7 +130,12 @@ fn render_update(
     format: OutputFormat,
 ) -> Result<String, serde_json::Error> {
     if format == OutputFormat::Json {
-        return json_of(groups).iter().map(|lag| Ok(serde_json::to_string(lag)? + "\n")).collect();
+        let mut lines = Vec::new();
+        for lag in json_of(groups) {
+            highwater_cli::output::write_json(&mut lines, &lag).map_err(serde_json::Error::io)?;
+            lines.push(b'\n');
+        }
+        return Ok(String::from_utf8(lines).expect("JSON is UTF-8"));
     }
     let time = humantime::format_rfc3339_seconds(SystemTime::now());
     Ok(format!("{time}\n{}\n", text_of(one, groups, &Screen::stdout())))

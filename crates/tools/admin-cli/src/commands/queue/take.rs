@@ -11,7 +11,7 @@ use highwater_cli::commands::consume::JsonRecord;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::interrupt::Interrupt;
-use highwater_cli::output::{StdoutWatch, escaped_bytes, say, warn_of_held_back};
+use highwater_cli::output::{StdoutWatch, escaped_bytes, say, warn_of_held_back, write_json};
 use highwater_client::{Client, ClientError, HeldMessage, QueueConsumer, QueueMessage};
 use serde::Serialize;
 use tokio::task::JoinSet;
@@ -135,7 +135,7 @@ fn print(message: &QueueMessage, format: OutputFormat) -> Result<(), CliError> {
         OutputFormat::Json => {
             let record = JsonRecord { partition: None, record: &message.record };
             let message = JsonMessage { record, returns: message.returns };
-            serde_json::to_writer(&mut out, &message).map_err(io::Error::from)?;
+            write_json(&mut out, &message)?;
         }
         OutputFormat::Table if out.is_terminal() => out.write_all(&escaped_bytes(message.body()))?,
         OutputFormat::Table => out.write_all(message.body())?,

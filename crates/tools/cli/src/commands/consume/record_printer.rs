@@ -133,7 +133,7 @@ impl RecordPrinter {
             (if self.prints_keys() { decode(Part::Key) } else { Decoded::Plain }, decode(Part::Value));
         if self.format == RecordFormat::Json {
             let topic = self.names_topics.then_some(topic);
-            serde_json::to_writer(
+            crate::output::write_json(
                 &mut *out,
                 &DecodedRecord { topic, partition: Some(partition), record, key, value },
             )?;
