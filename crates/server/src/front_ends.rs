@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use highwater_broker::{Broker, KafkaListener, OutboundBudget};
+use highwater_broker::{Broker, ByteBudget, KafkaListener, OutboundBudget};
 use highwater_gateway::Gateway;
 use highwater_gateway::access::{Access, Rights};
 use highwater_gateway::forward::{Forwarding, Origin};
@@ -142,6 +142,7 @@ impl FrontEnds {
             registry: self.registry.clone(),
             monitor: Arc::clone(&self.monitor),
             console_url,
+            multiplexed: ByteBudget::new(self.plan.multiplexed_bytes),
         };
         Ok(Grpc::build(backends, for_nodes, budgets.clone(), stats, stopping).await?)
     }

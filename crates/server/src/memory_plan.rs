@@ -1,6 +1,6 @@
 //! Divides the node's memory among its pools.
 //!
-//! From 512 MiB on, the pools together get at most 9/16 of it. The rest is for the partitions, the journal, the
+//! From 512 MiB on, the pools together get at most 19/32 of it. The rest is for the partitions, the journal, the
 //! connections and the allocator. A schema registry that is in use takes up to 3/32 of the memory from that rest.
 
 use std::sync::LazyLock;
@@ -24,6 +24,7 @@ pub(crate) struct MemoryPlan {
     pub(crate) memory_bytes: usize,
     pub(crate) inbound_bytes: usize,
     pub(crate) decoded_bytes: usize,
+    pub(crate) multiplexed_bytes: usize,
     pub(crate) in_flight_bytes: usize,
     pub(crate) outbound_bytes: usize,
     pub(crate) forwarded_bytes: usize,
@@ -50,6 +51,7 @@ impl MemoryPlan {
             memory_bytes,
             inbound_bytes: part(16, limits::NODE_INBOUND_BYTES_MAX),
             decoded_bytes: part(32, limits::NODE_INBOUND_BYTES_MAX / 2),
+            multiplexed_bytes: part(64, limits::NODE_MULTIPLEXED_BYTES_MAX),
             in_flight_bytes: part(16, limits::NODE_IN_FLIGHT_BYTES_MAX),
             outbound_bytes: part(8, limits::NODE_OUTBOUND_BYTES_MAX),
             forwarded_bytes: part(32, limits::NODE_FORWARDED_BYTES_MAX),
@@ -77,12 +79,13 @@ mod tests {
             let plan = MemoryPlan::within(memory_bytes);
             let requests = plan.inbound_bytes
                 + plan.decoded_bytes
+                + plan.multiplexed_bytes
                 + plan.in_flight_bytes
                 + 2 * plan.http_bytes
                 + plan.amqp_transactions_bytes;
             let responses =
                 plan.outbound_bytes + plan.forwarded_bytes + plan.bucket_cache_bytes + plan.http_taken_bytes;
-            assert!(memory_bytes * 9 / 16 >= (requests + responses + plan.queues_bytes) as u64);
+            assert!(memory_bytes * 19 / 32 >= (requests + responses + plan.queues_bytes) as u64);
         }
     }
 }

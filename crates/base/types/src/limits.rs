@@ -229,6 +229,8 @@ pub const FORWARD_CALLS_PER_CONNECTION_MAX: usize = 128;
 pub const MULTIPLEXED_CALLS_MAX: usize = 256;
 /// It also stops while their requests take more memory than this.
 pub const MULTIPLEXED_BYTES_MAX: usize = 1 << 20;
+/// Maximum total size of the unanswered calls on all multiplexed streams of a node's clients.
+pub const NODE_MULTIPLEXED_BYTES_MAX: usize = 256 << 20;
 /// Flow-control window of a forwarded call.
 pub const FORWARD_STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// The same on the first connection for calls that do not wait. A page of a backlog then needs no further round trip.

@@ -116,6 +116,8 @@ pub struct Backends {
     pub engine: QueueEngine,
     /// For virtual hosts and definitions.
     pub management: Management,
+    /// For the unanswered calls on the clients' multiplexed streams.
+    pub multiplexed: highwater_gateway::ByteBudget,
     /// For schemas.
     pub registry: Registry,
     /// For recent metrics and connections.
@@ -136,6 +138,7 @@ struct Api {
     console_url: Option<Arc<str>>,
     /// Memory budget for responses that clients have not received yet.
     outbound: OutboundBudget,
+    multiplexed: highwater_gateway::ByteBudget,
     calls: Arc<CallStats>,
     stopping: CancellationToken,
 }
@@ -173,7 +176,7 @@ impl Api {
 impl Grpc {
     /// Adds the public services to `for_nodes`. Cancelling `stopping` ends their streams.
     pub fn build(
-        Backends { gateway, readers, engine, management, registry, monitor, console_url }: Backends,
+        Backends { gateway, readers, engine, management, registry, monitor, console_url, multiplexed }: Backends,
         for_nodes: Routes,
         budgets: Budgets,
         calls: Arc<CallStats>,
@@ -202,6 +205,7 @@ impl Grpc {
                 monitor,
                 console_url,
                 outbound,
+                multiplexed,
                 calls: Arc::clone(&calls),
                 stopping: stopping.clone(),
             };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
-use highwater_gateway::{BrokerError, MessageLimit};
+use highwater_gateway::{BrokerError, ByteBudget, MessageLimit};
 
 use highwater_listener::connection::ConnectionInfo;
 use highwater_listener::slow_readers::OutboundPermit;
@@ -80,6 +80,10 @@ impl Calls for Arc<ClientCalls> {
 
     fn check_sender(&self) -> Result<(), BrokerError> {
         self.session.rights().check_login()
+    }
+
+    fn budget(&self) -> Option<&ByteBudget> {
+        Some(&self.api.multiplexed)
     }
 
     fn begin(&self, request: MultiplexRequest) -> Result<Work<Counted>, BrokerError> {

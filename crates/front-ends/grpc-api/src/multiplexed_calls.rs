@@ -9,16 +9,19 @@ use std::pin::Pin;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
-use futures_util::{FutureExt as _, Stream as _, StreamExt as _};
-use highwater_gateway::BrokerError;
+use futures_util::{Stream as _, StreamExt as _};
 use highwater_gateway::convert::broker_error::{detail, shutting_down, status};
 use highwater_gateway::inbound_body::LongLists;
+use highwater_gateway::{BrokerError, ByteBudget, BytesPermit};
 use highwater_proto::v1::ErrorDetail;
 use highwater_types::ErrorCode;
 use highwater_types::limits::{MULTIPLEXED_BYTES_MAX, MULTIPLEXED_CALLS_MAX};
 use tokio::task::{self, AbortHandle, JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Status, Streaming};
+
+/// What a waiting call takes besides its request: its task, and its place among the partition's waiting readers.
+const CALL_OVERHEAD_BYTES: usize = 4 << 10;
 
 /// The calls of a service.
 pub(crate) trait Calls: Send + 'static {
@@ -32,6 +35,11 @@ pub(crate) trait Calls: Send + 'static {
     /// Runs before each call. An error ends the stream.
     fn check_sender(&self) -> Result<(), BrokerError> {
         Ok(())
+    }
+
+    /// Returns the memory that the unanswered calls of all streams share. Other nodes need none, because they are few.
+    fn budget(&self) -> Option<&ByteBudget> {
+        None
     }
 
     fn begin(&self, request: Self::Request) -> Result<Work<Self::Outcome>, BrokerError>;
@@ -152,14 +160,33 @@ impl<C: Calls> Multiplexed<C> {
             self.requests = None;
             return None;
         }
-        match self.admit().and_then(|()| self.calls.begin(request)) {
-            Ok(work) => {
-                self.unanswered.insert(id, (self.tasks.spawn(work.map(move |result| (id, result))), bytes));
+        let memory = self.admit().and_then(|()| self.reserve(bytes));
+        match memory.and_then(|memory| Ok((memory, self.calls.begin(request)?))) {
+            Ok((memory, work)) => {
+                let call = async move {
+                    let _memory = memory;
+                    (id, work.await)
+                };
+                self.unanswered.insert(id, (self.tasks.spawn(call), bytes));
                 self.unanswered_bytes += bytes;
                 None
             }
             Err(error) => Some((id, Err(detail(error)))),
         }
+    }
+
+    /// Waiting for memory would keep the stream from reading the cancellations that free it.
+    fn reserve(&self, bytes: usize) -> Result<Option<BytesPermit>, BrokerError> {
+        let Some(budget) = self.calls.budget() else { return Ok(None) };
+        // The inbound budget counts the rest of a large request.
+        let memory = budget.try_acquire(bytes.min(MULTIPLEXED_BYTES_MAX) + CALL_OVERHEAD_BYTES);
+        // A single small call is no more than a unary one, so other clients cannot stop a stream altogether.
+        if memory.is_some() || (self.unanswered.is_empty() && bytes <= CALL_OVERHEAD_BYTES) {
+            return Ok(memory);
+        }
+        let message = "this node has no memory for more unanswered calls on multiplexed streams: repeat the call, and \
+                       wait for records with separate calls";
+        Err(BrokerError::new(ErrorCode::Unavailable, message))
     }
 
     fn admit(&mut self) -> Result<(), BrokerError> {
