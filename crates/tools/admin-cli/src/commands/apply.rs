@@ -18,6 +18,7 @@ mod execute;
 mod export;
 mod files;
 mod objects;
+mod pieces;
 mod plan;
 mod read;
 

@@ -10,6 +10,9 @@ use highwater_types::topic_config::nearest;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+/// Only a piece with one huge object is this large. It leaves room for a user with all rules that a cluster can have.
+const PIECE_BYTES_MAX: usize = 1 << 20;
+
 /// Line 0 stands for the whole file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place {
@@ -34,6 +37,8 @@ pub(super) fn refused(mut problems: Vec<Problem>) -> CliError {
     /// A file of another format has a problem in each line.
     const LISTED_MAX: usize = 200;
     problems.sort();
+    // Several pieces of a file can have the same faulty header.
+    problems.dedup();
     let more = (problems.len() > LISTED_MAX).then(|| format!("and {} more", problems.len() - LISTED_MAX));
     let line = |Problem { place, message }| escaped(&format!("{place}: {message}")).to_string();
     CliError::FilesRefused { problems: problems.into_iter().take(LISTED_MAX).map(line).chain(more).collect() }
@@ -43,20 +48,30 @@ pub(super) struct Document {
     file: Arc<str>,
     /// Byte positions at which the lines end.
     line_ends: Vec<usize>,
+    /// See [`Piece::lines`](super::pieces::Piece::lines).
+    lines: Vec<usize>,
     problems: RefCell<Vec<Problem>>,
 }
 
 impl Document {
-    pub(super) fn new(file: Arc<str>, bytes: &[u8]) -> Self {
+    pub(super) fn new(file: Arc<str>, bytes: &[u8], lines: Vec<usize>) -> Self {
         let line_ends = (0..).zip(bytes).filter(|(_, byte)| **byte == b'\n').map(|(end, _)| end).collect();
-        Self { file, line_ends, problems: RefCell::default() }
+        Self { file, line_ends, lines, problems: RefCell::default() }
     }
 
     /// Returns `None` after any syntax error, because the rest may then have been misread.
-    pub(super) fn parse<'t>(&self, bytes: &'t [u8]) -> Option<Spanned<DeValue<'t>>> {
-        let not_text =
-            |error: &std::str::Utf8Error| self.reject(error.valid_up_to(), "this is not UTF-8 text".to_owned());
-        let (table, errors) = DeTable::parse_recoverable(str::from_utf8(bytes).inspect_err(not_text).ok()?);
+    pub(super) fn parse<'t>(&self, text: &'t str) -> Option<Spanned<DeValue<'t>>> {
+        if text.len() > PIECE_BYTES_MAX {
+            let message = format!(
+                "a single table or value has more than {} MiB: close its bracket, or give each entry a line of its own below a \
+                 header such as [topics]",
+                PIECE_BYTES_MAX >> 20
+            );
+            // The middle of the piece is within that value, which its first lines need not be.
+            self.reject(text.len() / 2, message);
+            return None;
+        }
+        let (table, errors) = DeTable::parse_recoverable(text);
         for error in &errors {
             self.reject(error.span().unwrap_or_default().start, error.message().to_owned());
         }
@@ -76,7 +91,9 @@ impl Document {
     }
 
     fn place(&self, position: usize) -> Place {
-        Place { file: Arc::clone(&self.file), line: self.line_ends.partition_point(|end| *end < position) + 1 }
+        let index = self.line_ends.partition_point(|end| *end < position);
+        let line = self.lines.get(index).or(self.lines.last()).copied().unwrap_or(index + 1);
+        Place { file: Arc::clone(&self.file), line }
     }
 
     fn reject(&self, position: usize, message: String) {

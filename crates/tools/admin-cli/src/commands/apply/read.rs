@@ -9,7 +9,8 @@ use highwater_access::{AddressRange, plain_user};
 use highwater_cli::args::{config, parse_bytes};
 use highwater_client::v1::{AccessOperation, CreateQueueRequest, ResourceKind};
 use highwater_types::limits::{
-    ACCESS_NAME_BYTES_MAX, PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX, ROUTING_NAME_BYTES_MAX,
+    ACCESS_NAME_BYTES_MAX, PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX, QUOTAS_MAX,
+    ROUTING_NAME_BYTES_MAX, USERS_MAX,
 };
 use highwater_types::time_text::parse_duration;
 use highwater_types::topic_config::Setting;
@@ -21,7 +22,11 @@ use super::objects::{
     Limits, Listed, OVERFLOWS, Objects, RESOURCES, Rule, Topic, User, default_overflow, has_routing_length,
     is_queue_name, may_take_dead_letters,
 };
+use super::pieces::{Piece, split};
 use crate::commands::acl::access_rule;
+
+/// Each queue has a topic, so the partitions bound both.
+const OBJECTS_MAX: usize = PARTITIONS_PER_CLUSTER_MAX as usize + USERS_MAX + QUOTAS_MAX;
 
 /// Whether the files and variables with passwords are read.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,28 +45,54 @@ pub(super) fn all(files: &Files, passwords: Passwords) -> (Objects, Vec<Problem>
     let mut problems: Vec<_> = files.unreadable.iter().map(|(path, error)| unreadable(path, error)).collect();
     let mut objects = Objects::default();
     for file in &files.paths {
-        match contents(file) {
-            Ok(bytes) => problems.extend(read_file(file, &bytes, passwords, &mut objects)),
-            Err(error) => problems.push(unreadable(file, &error)),
-        }
-        // The cluster would say so too, but only after a call for each topic.
-        let topics = objects.topics.values().filter_map(|listed| listed.wanted.as_ref());
-        if topics.map(|topic| u64::from(topic.partitions.unwrap_or(1))).sum::<u64>()
-            > PARTITIONS_PER_CLUSTER_MAX.into()
-        {
-            let message = format!(
-                "the topics have more than the {PARTITIONS_PER_CLUSTER_MAX} partitions that a cluster can have"
-            );
-            problems.push(problem(file, message));
-            return (Objects::default(), problems);
+        let pieces = match contents(file).map(String::from_utf8) {
+            Ok(Ok(text)) => split(&text),
+            Ok(Err(error)) => {
+                let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+                let mut not_text = problem(file, "this is not UTF-8 text".to_owned());
+                not_text.place.line = valid.split(|byte| *byte == b'\n').count();
+                problems.push(not_text);
+                continue;
+            }
+            Err(error) => {
+                problems.push(unreadable(file, &error));
+                continue;
+            }
+        };
+        let count = pieces.len();
+        for (done, piece) in (1..).zip(pieces) {
+            problems.extend(read_piece(file, piece, passwords, &mut objects));
+            let listed =
+                objects.topics.len() + objects.queues.len() + objects.users.len() + objects.client_ids.len();
+            // Adding up the partitions visits all topics.
+            if done == count || listed > OBJECTS_MAX || problems.len() > OBJECTS_MAX {
+                let excess = excess(&objects, listed).map(|message| problem(file, message));
+                if excess.is_some() || done < count {
+                    problems.extend(excess);
+                    return (Objects::default(), problems);
+                }
+            }
         }
     }
     (objects, problems)
 }
 
-fn read_file(path: &Path, bytes: &[u8], passwords: Passwords, objects: &mut Objects) -> Vec<Problem> {
-    let document = Document::new(path.display().to_string().into(), bytes);
-    if let Some(parsed) = document.parse(bytes) {
+/// Says what no cluster could have. The cluster would say so too, but only after a call for each object.
+fn excess(objects: &Objects, listed: usize) -> Option<String> {
+    let topics = objects.topics.values().filter_map(|listed| listed.wanted.as_ref());
+    let partitions: u64 = topics.map(|topic| u64::from(topic.partitions.unwrap_or(1))).sum();
+    if partitions > PARTITIONS_PER_CLUSTER_MAX.into() {
+        return Some(format!(
+            "the topics have more than the {PARTITIONS_PER_CLUSTER_MAX} partitions that a cluster can have"
+        ));
+    }
+    (listed > OBJECTS_MAX)
+        .then(|| format!("the files list more than the {OBJECTS_MAX} objects that a cluster can have"))
+}
+
+fn read_piece(path: &Path, piece: Piece, passwords: Passwords, objects: &mut Objects) -> Vec<Problem> {
+    let document = Document::new(path.display().to_string().into(), piece.text.as_bytes(), piece.lines);
+    if let Some(parsed) = document.parse(&piece.text) {
         let [cluster, topics, queues, users, client_ids] =
             document.root(&parsed).keys(["cluster", "topics", "queues", "users", "client_ids"]);
         objects.clusters.extend(cluster.and_then(|field| Some((field.place(), field.text()?))));
