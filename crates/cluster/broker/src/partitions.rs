@@ -9,6 +9,7 @@ mod end_watch;
 mod erase_key;
 mod fetch;
 mod in_flight_limit;
+mod keep_queue;
 mod leader_epoch;
 mod nearby_replica;
 mod offsets;
@@ -57,6 +58,8 @@ pub struct Partitions {
     batch_cache: BatchCache,
     counters: RequestCounters,
     schema_checks: OnceLock<Weak<dyn SchemaChecks>>,
+    /// Lets concurrent erasures share one change of the metadata.
+    noting_erasure: tokio::sync::Mutex<()>,
     stopping: CancellationToken,
 }
 
@@ -81,6 +84,7 @@ impl Partitions {
             outbound,
             counters: RequestCounters::default(),
             schema_checks: OnceLock::new(),
+            noting_erasure: tokio::sync::Mutex::default(),
             stopping,
         }
     }

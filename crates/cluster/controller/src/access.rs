@@ -4,7 +4,7 @@ mod accounts;
 
 use std::sync::Arc;
 
-use highwater_access::{AccessList, Account, Quota, QuotaEntity, ScramCredential, SharedMap};
+use highwater_access::{AccessList, Account, Permission, Quota, QuotaEntity, ScramCredential, SharedMap};
 use highwater_types::{NodeId, TimestampMs};
 
 /// Users, access rules, quotas and revoked certificates of the cluster.
@@ -25,6 +25,42 @@ pub struct AccessRecords {
 }
 
 impl AccessRecords {
+    /// Returns these records without the access that `later` ones no longer give: deleted users, replaced passwords,
+    /// removed rights and revoked certificates. Access that was given in between is not added.
+    #[must_use]
+    pub fn limited_by(&self, later: &Self) -> Self {
+        let mut limited = self.clone();
+        for user in self.users.keys() {
+            match later.users.get(user) {
+                Some(credentials) => limited.users.insert(user.clone(), credentials.clone()),
+                None => limited.users.remove(user),
+            };
+        }
+        for (user, account) in self.accounts.iter() {
+            let Some(later) = later.accounts.get(user) else {
+                limited.accounts.remove(user);
+                continue;
+            };
+            let mut kept = Account::clone(later);
+            kept.permissions.retain(|host, _| account.permissions.contains_key(host));
+            // Topic permissions are restrictions, so they go only with their host.
+            kept.topic_permissions.retain(|host, _| {
+                kept.permissions.contains_key(host) || account.topic_permissions.contains_key(host)
+            });
+            limited.accounts.insert(user.clone(), Arc::new(kept));
+        }
+        let mut later_rules = later.rules.clone();
+        for rule in self.rules.iter().filter(|rule| rule.permission == Permission::Allow) {
+            if !later_rules.remove(rule) {
+                limited.rules.remove(rule);
+            }
+        }
+        for rule in later_rules.iter().filter(|rule| rule.permission == Permission::Deny) {
+            limited.rules.add(rule.clone());
+        }
+        limited.revocations.overlay(&later.revocations);
+        limited
+    }
     /// Returns the key of a node in `revocations`. It is the text that identifies the node in its certificate, so that it
     /// is not mistaken for the name of a user.
     pub fn revoked_node(node: NodeId) -> String {

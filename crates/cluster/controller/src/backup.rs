@@ -28,6 +28,17 @@ pub struct BackupRecords {
     pub full_at: Option<TimestampMs>,
     /// The version of the metadata since which the folder of another cluster is needed, until a point does without it.
     pub borrows_since: Option<MetadataVersion>,
+    /// The last erasure in each topic, also a deleted one, while a retained point may be older.
+    pub erasures: BTreeMap<TopicId, Erasure>,
+}
+
+/// When keys were erased from a topic. A point with older metadata may still have their records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Erasure {
+    /// The version of the metadata that has noted it.
+    pub version: MetadataVersion,
+    /// The last point that can have begun before it.
+    pub point: PointNumber,
 }
 
 /// Names the object by which the nodes recognize the cluster's bucket (B6).
@@ -79,6 +90,8 @@ pub enum BackupChange {
         /// The version of its metadata, if all partitions have answered and none needs another cluster's folder.
         self_contained_at: Option<MetadataVersion>,
     },
+    /// Notes that keys have just been erased from a topic.
+    NoteErasure(TopicId),
     /// Lets older points expire.
     Expire {
         /// Must have been recorded.

@@ -117,6 +117,8 @@ impl FeatureLevel {
     pub const ANNOUNCED_DELETIONS: Self = Self(21);
     /// A change of a virtual host names the settings that it changes. Older nodes cannot decode it.
     pub const HOST_UPDATES: Self = Self(22);
+    /// The metadata notes erasures, so that a restore does not undo them. Older nodes cannot decode the command.
+    pub const NOTED_ERASURES: Self = Self(22);
     /// A topic remembers that nobody has chosen its replication factor. Older nodes would forget that.
     pub const GROWING_FACTORS: Self = Self(22);
     /// A queue is deleted only if it has stayed empty or unused, knows of its delayed messages, and can be brought back.

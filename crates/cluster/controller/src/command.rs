@@ -402,6 +402,7 @@ impl MetadataCommand {
                 _ => FeatureLevel::QUEUES,
             },
             Self::AlterSettings { .. } => FeatureLevel::DYNAMIC_SETTINGS,
+            Self::ChangeBackup(BackupChange::NoteErasure(_)) => FeatureLevel::NOTED_ERASURES,
             Self::ChangeBackup(BackupChange::Stamp(_)) => FeatureLevel::BUCKET_FORMAT_2,
             Self::ChangeBackup(_) => FeatureLevel::BUCKET,
             Self::MoveReplicas { .. }

@@ -20,6 +20,16 @@ const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 /// A topic keeps its values of these, because other defaults could delete the restored records at once.
 const RETENTION_SETTINGS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
 
+impl MetadataImage {
+    /// Returns a saved image without the access that its cluster has withdrawn by a `later` one.
+    #[must_use]
+    pub fn with_access_limited_by(&self, later: &Self) -> Self {
+        let mut limited = self.clone();
+        limited.evolve(vec![Effect::Access(Arc::new(self.access().limited_by(later.access())))]);
+        limited
+    }
+}
+
 /// Returns the image that `current` should have after a restore. Its own users, quotas and nodes' settings take precedence.
 ///
 /// # Errors

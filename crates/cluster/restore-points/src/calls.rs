@@ -59,7 +59,9 @@ impl Backups {
                 Call::Step(call) => self.serve_step(call).await?.encode(),
                 Call::Report => self.report().encode(),
                 Call::WantPoint(request) => self.want_point(request).encode(),
-                Call::RestoreCluster(point) => self.commit_cluster_restore(point).await?.encode(),
+                Call::RestoreCluster { point, has_old_access } => {
+                    self.commit_cluster_restore(point, has_old_access).await?.encode()
+                }
                 Call::ConfirmReturn(call) => self.confirm_return(call).await.encode(),
             })
         })

@@ -21,6 +21,10 @@ pub struct PointChoice {
     pub number: Option<PointNumber>,
     /// Whether a restore may use a point although the bucket lacks some of its objects.
     pub allows_incomplete: bool,
+    /// Whether a restore may use a point although keys were erased after it.
+    pub allows_erased_keys: bool,
+    /// Whether a restored cluster gets the point's users and rights, although later points no longer have them.
+    pub has_old_access: bool,
 }
 
 /// Whose points may be chosen.

@@ -27,6 +27,7 @@ mod point_steps;
 mod resolve_fork;
 mod restore;
 mod return_records;
+mod revival;
 mod schedule_points;
 mod standby;
 mod status;
@@ -220,7 +221,7 @@ impl Backups {
     }
 
     /// Decodes a point only once while the archive keeps it. A move from Kafka asks several times for each topic.
-    fn cached_metadata_of(&self, point: &Arc<RestorePoint>) -> Result<MetadataImage, BrokerError> {
+    pub(crate) fn cached_metadata_of(&self, point: &Arc<RestorePoint>) -> Result<MetadataImage, BrokerError> {
         let mut decoded = self.decoded.lock();
         decoded.retain(|(known, _)| known.strong_count() > 0);
         if let Some((_, saved)) = decoded.iter().find(|(known, _)| known.as_ptr() == Arc::as_ptr(point)) {

@@ -15,6 +15,7 @@ use highwater_types::{ConfigOverrides, ErrorCode, MetadataVersion, RestorePointI
 
 use super::choose_point::Source;
 use super::cut::registry_of;
+use super::revival::check_erasures;
 use super::take_point::is_of_queue;
 use super::{Backups, PointChoice, unavailable};
 
@@ -57,6 +58,8 @@ pub struct Restored {
     pub queues: usize,
     /// Number of users with a password.
     pub users: usize,
+    /// Whether the point has users or rights that are left out, because they were withdrawn after it.
+    pub has_withdrawn_access: bool,
     /// Size of the records.
     pub bytes: u64,
     /// Partitions that did not answer for the point, and are older or empty.
@@ -95,10 +98,20 @@ impl Backups {
                 choice.until = Some(begun.at);
             }
             let (is_chosen_by_number, allows_incomplete) = (choice.number.is_some(), choice.allows_incomplete);
+            let PointChoice { allows_erased_keys, has_old_access, .. } = choice;
             let id = self.choose_point(choice, Source::OtherCluster).await?;
             let cluster_name = self.name_of(id.cluster).await?;
             let Chosen { point, saved, last_consistent } = self.download_chosen(id).await?;
+            let later = self.metadata_after(id).await?;
+            let limited =
+                later.as_ref().filter(|_| !has_old_access).map(|later| saved.with_access_limited_by(later));
+            let has_withdrawn_access =
+                limited.as_ref().is_some_and(|limited| limited.access() != saved.access());
+            let saved = limited.unwrap_or(saved);
             if begun != Some(id) {
+                if let Some(later) = later.as_ref().filter(|_| !allows_erased_keys) {
+                    check_erasures(&saved, saved.topics().map(Arc::as_ref), &[later])?;
+                }
                 if point.may_tear_transactions && !is_chosen_by_number {
                     return Err(torn(id, last_consistent));
                 }
@@ -108,7 +121,8 @@ impl Backups {
                     self.require_complete(id, None).await?;
                 }
                 if mode == RestoreMode::Apply {
-                    let version: MetadataVersion = self.call_metadata_leader(Call::RestoreCluster(id)).await?;
+                    let version: MetadataVersion =
+                        self.call_metadata_leader(Call::RestoreCluster { point: id, has_old_access }).await?;
                     self.wait_for_metadata(version).await?;
                 }
             }
@@ -125,6 +139,7 @@ impl Backups {
                 topics,
                 queues: saved.hosts().queues().count(),
                 users: saved.access().users.len(),
+                has_withdrawn_access,
                 bytes: total_bytes(point.objects()),
                 stale_partitions: point.stale_partitions as usize,
                 pending_partitions: image.topics().map(|topic| topic.creating_count() as usize).sum(),
@@ -169,6 +184,7 @@ impl Backups {
                 topics: 1,
                 queues: 0,
                 users: 0,
+                has_withdrawn_access: false,
                 bytes: total_bytes(point.entries_of(topic.id).iter().flat_map(PartitionEntry::objects)),
                 stale_partitions,
                 pending_partitions: image
@@ -182,8 +198,12 @@ impl Backups {
     pub(crate) async fn commit_cluster_restore(
         &self,
         id: RestorePointId,
+        has_old_access: bool,
     ) -> Result<MetadataVersion, BrokerError> {
-        let saved = self.cached_metadata_of(&self.archive()?.point(id).await?)?;
+        let mut saved = self.cached_metadata_of(&self.archive()?.point(id).await?)?;
+        if !has_old_access && let Some(later) = self.metadata_after(id).await? {
+            saved = saved.with_access_limited_by(&later);
+        }
         tokio::time::sleep(RestoreTime(self.clock.now()).until_next_tick()).await;
         Ok(self.cluster.propose(&self.plan(&saved, id)?).await?.version)
     }
@@ -223,6 +243,11 @@ impl Backups {
         }
         check_level(&image, saved)?;
         check_registry(&image, saved, topic, request)?;
+        if !request.point.allows_erased_keys {
+            let in_bucket =
+                if point.cluster == self.cluster_id() { None } else { self.metadata_after(point).await? };
+            check_erasures(saved, [topic].into_iter(), &Vec::from_iter(in_bucket.iter().chain([&*image])))?;
+        }
         if !topic.config.is_keyed && TopicConfig::from_overrides(&request.configs).is_ok_and(|it| it.is_keyed) {
             return Err(refused(&MetadataError::KeyedIsFixed { name: topic.name.clone() }));
         }

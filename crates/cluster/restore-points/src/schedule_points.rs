@@ -1,5 +1,7 @@
-//! Decides when the metadata leader takes a restore point: after the interval, or when an operator asks.
+//! Decides when the metadata leader takes a restore point: after the interval, when an operator asks, or when access
+//! has been withdrawn, which a restore must not undo.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -117,8 +119,14 @@ impl Backups {
 
     pub(crate) async fn take_points(&self, every: Duration) {
         let mut draft: Option<Draft> = None;
+        let mut known_access = Arc::clone(self.cluster.image().access());
         loop {
             let image = self.cluster.image();
+            let before = std::mem::replace(&mut known_access, Arc::clone(image.access()));
+            let is_withdrawn = || before != known_access && before.limited_by(&known_access) != *before;
+            if image.settings().is_backup_enabled() && self.leads_metadata() && is_withdrawn() {
+                self.want_point(PointRequest { since: None, kind: PointKind::Incremental });
+            }
             let left = self.time_to_next_point();
             let wanted = self.wanted.lock().filter(|wanted| !wanted.exists(&image));
             let takes_points = self.archive().is_ok()

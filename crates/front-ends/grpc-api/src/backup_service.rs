@@ -138,9 +138,18 @@ fn cluster(name_or_id: String) -> Option<String> {
 }
 
 fn choice(choice: Option<v1::RestorePointChoice>) -> PointChoice {
-    let v1::RestorePointChoice { cluster_id, number, until_ms, allow_incomplete } = choice.unwrap_or_default();
+    let v1::RestorePointChoice {
+        cluster_id,
+        number,
+        until_ms,
+        allow_incomplete,
+        allow_erased_keys,
+        old_access,
+    } = choice.unwrap_or_default();
     PointChoice {
         allows_incomplete: allow_incomplete,
+        allows_erased_keys: allow_erased_keys,
+        has_old_access: old_access,
         cluster: cluster(cluster_id),
         until: until_ms.map(TimestampMs),
         number: number.map(PointNumber),
@@ -164,6 +173,7 @@ fn restore(restored: &Restored) -> v1::Restore {
         topics: restored.topics as u64,
         queues: restored.queues as u64,
         users: restored.users as u64,
+        has_withdrawn_access: restored.has_withdrawn_access,
         size_bytes: restored.bytes,
         stale_partitions: restored.stale_partitions as u64,
         pending_partitions: restored.pending_partitions as u64,

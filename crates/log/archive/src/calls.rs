@@ -20,7 +20,12 @@ pub enum Call {
     WantPoint(PointRequest),
     /// Lets the metadata leader plan a restore, whose command may be too large to forward. The answer is the
     /// [`MetadataVersion`] that has the restore.
-    RestoreCluster(RestorePointId),
+    RestoreCluster {
+        /// The point to restore.
+        point: RestorePointId,
+        /// Whether users and rights return that later points no longer have.
+        has_old_access: bool,
+    },
     /// Asks which partitions have their restored records. The answer lists each such [`ReturnedPartition`].
     ConfirmReturn(ReturnCall),
 }

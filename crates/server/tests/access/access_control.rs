@@ -342,7 +342,7 @@ async fn a_kafka_client_gets_the_rights_of_its_user_until_the_user_is_deleted() 
     let mut client = KafkaClient::connect_as(&node, Client::Stranger).await;
     assert_eq!(log_in(&mut client, "clerk", "another").await, 0);
 
-    let request = v1::DeleteUserRequest { name: "clerk".to_owned() };
+    let request = v1::DeleteUserRequest { name: "clerk".to_owned(), ..Default::default() };
     node.access().await.delete_user(request).await.expect("the administrator may do it");
     client.send_encoded(Api::Metadata, version, &body).await;
     assert!(client.receive_encoded().await.is_none(), "a deleted user is still served");

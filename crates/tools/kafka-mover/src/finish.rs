@@ -100,7 +100,7 @@ impl Mover {
             cluster_id: point.cluster.to_string(),
             number: Some(point.number.0),
             until_ms: Some(point.at.0),
-            allow_incomplete: false,
+            ..Default::default()
         };
         let request =
             v1::RestoreTopicRequest { topic: name.to_owned(), choice: Some(choice), ..Default::default() };

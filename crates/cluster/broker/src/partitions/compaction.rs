@@ -17,7 +17,10 @@ impl Partitions {
     /// Also returns an error while the cluster has nodes of a version without compaction.
     pub async fn compact_now(&self, topic: &TopicRef, index: PartitionIndex) -> Result<Offset, BrokerError> {
         let route = self.route_to_cleaner(topic, index)?;
-        route.partition.compact_now().await.map_err(|error| self.explain(&error, &route))
+        let below = route.partition.compact_now().await.map_err(|error| self.explain(&error, &route))?;
+        // This is how a key is erased from a compacted topic.
+        self.note_erasure(route.topic.id).await?;
+        Ok(below)
     }
 
     /// See [`highwater_partition::Partition::describe_compaction`].

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_controller::FeatureLevel;
+use highwater_controller::{BackupChange, FeatureLevel, MetadataCommand};
 use highwater_node_runtime::cluster::find_topic;
 use highwater_node_runtime::error::BrokerError;
 use highwater_node_runtime::request::TopicRef;
 use highwater_partition::ErasedKey;
 use highwater_records::partition_for_key;
 use highwater_types::limits::ADMIN_TIMEOUT_MS;
-use highwater_types::{ErrorCode, Offset, PartitionIndex};
+use highwater_types::{ErrorCode, Offset, PartitionIndex, TopicId};
 use tokio::time::Instant;
 
 use super::Partitions;
@@ -47,7 +47,36 @@ impl Partitions {
         self.check_erasure()?;
         let route = self.route(topic, index)?;
         let deadline = Instant::now() + Duration::from_millis(ADMIN_TIMEOUT_MS);
-        route.partition.erase_key(key, since, deadline).await.map_err(|error| self.explain(&error, &route))
+        let erased = route
+            .partition
+            .erase_key(key, since, deadline)
+            .await
+            .map_err(|error| self.explain(&error, &route))?;
+        if erased.eraser.is_some() {
+            self.note_erasure(route.topic.id).await?;
+        }
+        Ok(erased)
+    }
+
+    /// Keeps the restore points so far from bringing back what has just been erased from a topic.
+    pub(super) async fn note_erasure(&self, topic: TopicId) -> Result<(), BrokerError> {
+        let before = self.cluster.image();
+        if before.backup().claim.is_none() || !before.has_level(FeatureLevel::NOTED_ERASURES) {
+            return Ok(());
+        }
+        let _turn = self.noting_erasure.lock().await;
+        if self
+            .cluster
+            .image()
+            .backup()
+            .erasures
+            .get(&topic)
+            .is_none_or(|noted| noted.version <= before.version())
+        {
+            Box::pin(self.cluster.propose(&MetadataCommand::ChangeBackup(BackupChange::NoteErasure(topic))))
+                .await?;
+        }
+        Ok(())
     }
 
     /// Checks that all nodes can erase a key.

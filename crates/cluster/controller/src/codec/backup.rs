@@ -1,10 +1,11 @@
 //! Encoding of the records and commands about the bucket.
 
-use highwater_types::{RestorePointId, Stamp, TimestampMs, TopicId};
+use highwater_types::{PointNumber, RestorePointId, Stamp, TimestampMs, TopicId};
 
 use super::command::{read_placement, write_placement};
 use super::wire::{self, BackupKind};
 use super::{Reader, decode_snapshot, encode_snapshot};
+use crate::backup::Erasure;
 use crate::{
     BackupChange, BackupRecords, ClaimId, MetadataError, MetadataVersion, Pin, RestoreTime, RestoredFrom,
 };
@@ -17,7 +18,13 @@ pub(super) fn write_records(records: &BackupRecords) -> Option<wire::Backup> {
         source: write_source(pin.source),
         since: pin.since.0,
     });
+    let erasures = records.erasures.iter().map(|(topic, erasure)| wire::Erasure {
+        topic: write_topic(topic),
+        version: erasure.version.0,
+        point: erasure.point.0,
+    });
     let backup = wire::Backup {
+        erasures: erasures.collect(),
         claim: records.claim.map(|claim| claim.0),
         stamp: records.stamp.map(|Stamp { number, nonce }| wire::Stamp { number, nonce }),
         newest: key_of(records.newest),
@@ -44,6 +51,10 @@ pub(super) fn read_records(reader: Reader, backup: wire::Backup) -> Result<Backu
         restored_from: point(backup.restored_from)?,
         ..BackupRecords::default()
     };
+    for wire::Erasure { topic, version, point } in backup.erasures {
+        let erasure = Erasure { version: MetadataVersion(version), point: PointNumber(point) };
+        records.erasures.insert(reader.topic(&topic)?, erasure);
+    }
     for pin in backup.pins {
         records.pins.insert(
             reader.topic(&pin.topic)?,
@@ -85,6 +96,7 @@ pub(super) fn write_change(change: &BackupChange) -> wire::ChangeBackup {
                 self_contained_at: self_contained_at.map(|version| version.0),
             })
         }
+        BackupChange::NoteErasure(topic) => BackupKind::NoteErasure(write_topic(&topic)),
         BackupChange::Expire { oldest, unpinned } => BackupKind::Expire(wire::Expire {
             oldest: oldest.to_string(),
             unpinned: unpinned.iter().map(write_topic).collect(),
@@ -124,6 +136,7 @@ pub(super) fn read_change(reader: Reader, change: wire::ChangeBackup) -> Result<
                 self_contained_at: self_contained_at.map(MetadataVersion),
             }
         }
+        BackupKind::NoteErasure(topic) => BackupChange::NoteErasure(reader.topic(&topic)?),
         BackupKind::Expire(wire::Expire { oldest, unpinned }) => BackupChange::Expire {
             oldest: read_point(reader, &oldest)?,
             unpinned: unpinned.iter().map(|topic| reader.topic(topic)).collect::<Result<_, _>>()?,

@@ -18,7 +18,8 @@ use prost::{Enumeration, Message};
 pub(super) use self::access::*;
 pub(super) use self::accounts::*;
 pub(super) use self::backup::{
-    Backup, BackupKind, ChangeBackup, Claim, Expire, Pin, RecordPoint, RestoreTopic, RestoredFrom, Stamp,
+    Backup, BackupKind, ChangeBackup, Claim, Erasure, Expire, Pin, RecordPoint, RestoreTopic, RestoredFrom,
+    Stamp,
 };
 pub(super) use self::command::*;
 pub(super) use self::hosts::*;

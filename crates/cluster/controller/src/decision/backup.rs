@@ -46,6 +46,9 @@ pub(super) fn change(
                 records.borrows_since = None;
             }
         }
+        BackupChange::NoteErasure(topic) => {
+            records.erasures.insert(*topic, crate::backup::Erasure { version, point: records.next_number() });
+        }
         BackupChange::Expire { oldest, unpinned } => expire(&mut records, *oldest, unpinned),
         BackupChange::RestoreTopic {
             topic,
@@ -145,6 +148,7 @@ fn expire(records: &mut BackupRecords, oldest: RestorePointId, unpinned: &[Topic
     let precedes = |newest: RestorePointId| oldest.cluster == newest.cluster && oldest.number < newest.number;
     if records.retains(oldest) && records.newest.is_some_and(precedes) {
         records.oldest = Some(oldest);
+        records.erasures.retain(|_, erasure| erasure.point >= oldest.number);
         records.pins.retain(|topic, _| !unpinned.contains(topic));
     }
 }

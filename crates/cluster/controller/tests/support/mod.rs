@@ -55,6 +55,7 @@ pub fn create_with(
     settings: &[(&str, &str)],
 ) -> MetadataCommand {
     MetadataCommand::CreateTopic {
+        is_default_factor: false,
         topic: topic_id(id),
         name: name.to_owned(),
         placement,

@@ -30,6 +30,12 @@ pub struct RestorePointChoice {
     /// Restore it even if the bucket lacks some of its objects. Readers then stop at the missing records.
     #[prost(bool, tag = "4")]
     pub allow_incomplete: bool,
+    /// Restore it even if keys were erased after it. Their records then return.
+    #[prost(bool, tag = "5")]
+    pub allow_erased_keys: bool,
+    /// For a cluster: also restore the users, passwords, rights and certificates that were withdrawn after it.
+    #[prost(bool, tag = "6")]
+    pub old_access: bool,
 }
 /// Request of CreateRestorePoint.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -177,6 +183,9 @@ pub struct Restore {
     /// If the point is not consistent, the newest earlier one that is. Absent if the bucket has none.
     #[prost(message, optional, tag = "24")]
     pub last_consistent_point: ::core::option::Option<RestorePoint>,
+    /// Whether the point has users or rights that are left out, because they were withdrawn after it.
+    #[prost(bool, tag = "25")]
+    pub has_withdrawn_access: bool,
 }
 /// A cluster's use of its bucket.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1564,6 +1573,9 @@ pub struct GetClusterStatusResponse {
     /// The setting cluster.name, or a name that is generated from the id. Empty up to version 0.3.0.
     #[prost(string, tag = "23")]
     pub cluster_name: ::prost::alloc::string::String,
+    /// Up to ten stored access rules that can never match, each with the reason.
+    #[prost(string, repeated, tag = "24")]
+    pub unmatchable_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// State of the balancer, which moves replicas and leaders without a command.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2240,6 +2252,12 @@ pub struct DeletedTopic {
     /// Time at which its data is erased, unless a disk runs short earlier.
     #[prost(int64, tag = "5")]
     pub kept_until_ms: i64,
+    /// Name of the queue that returns with the topic, unless the topic gets another name. Empty if there is none.
+    #[prost(string, tag = "6")]
+    pub queue: ::prost::alloc::string::String,
+    /// Virtual host of that queue.
+    #[prost(string, tag = "7")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The topic to bring back.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5312,6 +5330,10 @@ pub struct DeleteUserRequest {
     /// Name of the user.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// Whether to also remove the user's quota and the rules that allow it something. Its deny rules stay, because a
+    /// certificate or a login token of that name still works.
+    #[prost(bool, tag = "2")]
+    pub with_rights: bool,
 }
 /// The user no longer exists.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5319,6 +5341,9 @@ pub struct DeleteUserResponse {
     /// Metadata version that includes the change.
     #[prost(uint64, tag = "1")]
     pub metadata_version: u64,
+    /// Number of deny rules that still name the user. Present if "with_rights" was set.
+    #[prost(uint32, optional, tag = "2")]
+    pub kept_deny_rules: ::core::option::Option<u32>,
 }
 /// Lists users.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5329,6 +5354,9 @@ pub struct ListUsersResponse {
     /// Names of the users, sorted.
     #[prost(string, repeated, tag = "1")]
     pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The certificates of the cluster's authorities in PEM format, which a user's programs must trust. Empty without TLS.
+    #[prost(string, tag = "2")]
+    pub authorities: ::prost::alloc::string::String,
 }
 /// Allows a user to perform an operation, or denies it. Operations that no rule allows are denied. The user
 /// "admin" has full access. On a node without logins, all clients count as the user "ANONYMOUS", and only deny
@@ -11335,6 +11363,9 @@ pub struct WriteRecordsRequest {
     /// Pass "next_offset" of the page that the decision rests on, or 0 if the keys must be new.
     #[prost(bool, tag = "6")]
     pub per_key: bool,
+    /// The cursor of that page. With it, the write also fails if the log has lost records since, as in a restore.
+    #[prost(string, tag = "7")]
+    pub cursor: ::prost::alloc::string::String,
 }
 /// The acknowledged records.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12715,6 +12746,10 @@ pub struct WriteRequest {
     /// counts.
     #[prost(bool, tag = "6")]
     pub per_key: bool,
+    /// The cursor of the Read from which expected_offset comes. If the log has lost records since, as in a restore, the
+    /// call fails with OFFSET_MISMATCH, even though new records have got their offsets.
+    #[prost(string, tag = "7")]
+    pub cursor: ::prost::alloc::string::String,
 }
 /// Where the records are.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13982,7 +14017,7 @@ pub struct CreateQueueRequest {
     /// Maximum total size of these messages, in bytes. Absent for no limit.
     #[prost(uint64, optional, tag = "6")]
     pub max_bytes: ::core::option::Option<u64>,
-    /// What happens at these limits. By default, the oldest messages are dropped.
+    /// What happens at these limits. By default, new messages are rejected.
     #[prost(enumeration = "QueueOverflow", tag = "7")]
     pub overflow: i32,
     /// Highest priority of the messages, 1 to 255. Absent for a queue without priorities.
@@ -14034,7 +14069,7 @@ pub struct AlterQueueRequest {
     /// Maximum total size of these messages, in bytes.
     #[prost(uint64, optional, tag = "6")]
     pub max_bytes: ::core::option::Option<u64>,
-    /// What happens at these limits.
+    /// What happens at these limits. By default, the first limit of a queue rejects new messages.
     #[prost(enumeration = "QueueOverflow", tag = "7")]
     pub overflow: i32,
     /// Limits to remove. A limit that the request also sets is rejected with INVALID_REQUEST.
@@ -14683,7 +14718,8 @@ pub struct QueuePolicy {
     /// Maximum total size of these messages, in bytes. Absent if this is left to the queues.
     #[prost(uint64, optional, tag = "8")]
     pub max_bytes: ::core::option::Option<u64>,
-    /// What happens at these limits. Does not apply to queues that differ from the default.
+    /// What happens at these limits. By default, new messages are rejected. Applies only to queues that would drop their
+    /// oldest messages.
     #[prost(enumeration = "QueueOverflow", tag = "9")]
     pub overflow: i32,
     /// Virtual host. Empty means "/".
@@ -15180,7 +15216,7 @@ pub mod queue_service_client {
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Deletes a queue and its messages. If the queue's topic existed before the queue, the topic and its records
-        /// stay.
+        /// stay. Otherwise, AdminService.UndeleteTopic can bring a durable queue back for a while.
         pub async fn delete_queue(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteQueueRequest>,
@@ -15694,7 +15730,7 @@ pub mod queue_service_server {
             tonic::Status,
         >;
         /// Deletes a queue and its messages. If the queue's topic existed before the queue, the topic and its records
-        /// stay.
+        /// stay. Otherwise, AdminService.UndeleteTopic can bring a durable queue back for a while.
         async fn delete_queue(
             &self,
             request: tonic::Request<super::DeleteQueueRequest>,

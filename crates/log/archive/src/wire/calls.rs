@@ -13,6 +13,9 @@ use crate::{FormatError, PointKind, StepAnswer};
 struct Call {
     #[prost(oneof = "Action", tags = "1, 2, 3, 4, 20")]
     action: Option<Action>,
+    /// Only for [`Action::RestoreCluster`].
+    #[prost(bool, tag = "21")]
+    has_old_access: bool,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -140,14 +143,15 @@ impl crate::Call {
                 since_ms: request.since.map_or(0, |since| since.0),
                 is_full: request.kind == PointKind::Full,
             }),
-            Self::RestoreCluster(point) => Action::RestoreCluster(point.to_string()),
+            Self::RestoreCluster { point, .. } => Action::RestoreCluster(point.to_string()),
             Self::ConfirmReturn(call) => Action::ConfirmReturn(ReturnCall {
                 partitions: write_returned(&call.partitions),
                 metadata_version: call.metadata_version.0,
                 wants_checkpoint: call.wants_checkpoint,
             }),
         };
-        Call { action: Some(action) }.encode_to_vec().into()
+        let has_old_access = matches!(self, Self::RestoreCluster { has_old_access: true, .. });
+        Call { action: Some(action), has_old_access }.encode_to_vec().into()
     }
 
     /// Reads the bytes of another node.
@@ -165,7 +169,8 @@ impl crate::Call {
                 Self::WantPoint(crate::PointRequest { since, kind })
             }
             Action::RestoreCluster(key) => {
-                Self::RestoreCluster(RestorePointId::parse(&key).ok_or(FormatError::Part("name"))?)
+                let point = RestorePointId::parse(&key).ok_or(FormatError::Part("name"))?;
+                Self::RestoreCluster { point, has_old_access: call.has_old_access }
             }
             Action::ConfirmReturn(call) => Self::ConfirmReturn(crate::ReturnCall {
                 partitions: read_returned(&call.partitions)?,

@@ -77,7 +77,7 @@ impl PointArgs {
             cluster_id: self.from.unwrap_or_default(),
             number: self.point,
             until_ms: self.at.map(|at| at.0),
-            allow_incomplete: false,
+            ..Default::default()
         }
     }
 }
@@ -174,7 +174,7 @@ fn exactly(point: &v1::RestorePoint) -> v1::RestorePointChoice {
         cluster_id: point.cluster_id.clone(),
         number: Some(point.number),
         until_ms: Some(point.taken_at_ms),
-        allow_incomplete: false,
+        ..Default::default()
     }
 }
 

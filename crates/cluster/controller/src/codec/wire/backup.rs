@@ -25,6 +25,19 @@ pub(in crate::codec) struct Backup {
     pub(in crate::codec) borrows_since: Option<u64>,
     #[prost(message, optional, tag = "14")]
     pub(in crate::codec) stamp: Option<Stamp>,
+    /// Added in feature level 22. Ordered by topic.
+    #[prost(message, repeated, tag = "15")]
+    pub(in crate::codec) erasures: Vec<Erasure>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::codec) struct Erasure {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(in crate::codec) topic: Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub(in crate::codec) version: u64,
+    #[prost(uint64, tag = "3")]
+    pub(in crate::codec) point: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -51,7 +64,7 @@ pub(in crate::codec) struct RestoredFrom {
 
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::codec) struct ChangeBackup {
-    #[prost(oneof = "BackupKind", tags = "1, 2, 3, 4, 5, 14")]
+    #[prost(oneof = "BackupKind", tags = "1, 2, 3, 4, 5, 14, 15")]
     pub(in crate::codec) kind: Option<BackupKind>,
 }
 
@@ -70,6 +83,9 @@ pub(in crate::codec) enum BackupKind {
     RestoreCluster(Vec<u8>),
     #[prost(message, tag = "14")]
     Stamp(Stamp),
+    /// Id of the topic. Added in feature level 22.
+    #[prost(bytes, tag = "15")]
+    NoteErasure(Vec<u8>),
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -26,6 +26,12 @@ pub struct ClusterArgs {
     /// Restore the point even if the bucket lacks some of its objects. Readers then stop at the missing records
     #[arg(long)]
     allow_incomplete: bool,
+    /// Restore the point even if keys were erased after it. Their records then return
+    #[arg(long)]
+    allow_erased_keys: bool,
+    /// Also restore the users, passwords, rights and certificates that were withdrawn after the point
+    #[arg(long)]
+    old_access: bool,
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
@@ -49,6 +55,9 @@ pub struct TopicArgs {
     /// Restore the point even if the bucket lacks some of its objects. Readers then stop at the missing records
     #[arg(long)]
     allow_incomplete: bool,
+    /// Restore the point even if keys were erased after it. Their records then return
+    #[arg(long)]
+    allow_erased_keys: bool,
     /// Replace a saved config, such as retention.ms=-1 for records that have expired since; may be repeated
     #[arg(long = "config", value_name = "NAME=VALUE", value_parser = config::parse)]
     configs: Vec<(String, String)>,
@@ -60,7 +69,14 @@ pub(super) async fn cluster(args: ClusterArgs, client: &Client, format: OutputFo
     let call = async |request: v1::RestoreClusterRequest| {
         Ok::<_, CliError>(client.admin().restore_cluster(&request).await?.restore.unwrap_or_default())
     };
-    let allowed = |choice| Some(v1::RestorePointChoice { allow_incomplete: args.allow_incomplete, ..choice });
+    let allowed = |choice| {
+        Some(v1::RestorePointChoice {
+            allow_incomplete: args.allow_incomplete,
+            allow_erased_keys: args.allow_erased_keys,
+            old_access: args.old_access,
+            ..choice
+        })
+    };
     let check = v1::RestoreClusterRequest { choice: allowed(args.choice.choice()), validate_only: true };
     let hint = "nothing has been restored".to_owned();
     let wait = Wait::new(&args.wait, "the restore point is not checked".to_owned(), hint);
@@ -95,7 +111,11 @@ pub(super) async fn cluster(args: ClusterArgs, client: &Client, format: OutputFo
 
 pub(crate) async fn topic(args: TopicArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let new_name = args.new_name.unwrap_or_else(|| args.name.clone());
-    let allowed = |choice| v1::RestorePointChoice { allow_incomplete: args.allow_incomplete, ..choice };
+    let allowed = |choice| v1::RestorePointChoice {
+        allow_incomplete: args.allow_incomplete,
+        allow_erased_keys: args.allow_erased_keys,
+        ..choice
+    };
     let choice = Some(allowed(args.choice.choice()));
     let configs = args.configs.into_iter().collect();
     let mut request = v1::RestoreTopicRequest { topic: args.name, choice, new_name, configs };
@@ -111,6 +131,11 @@ pub(crate) async fn topic(args: TopicArgs, client: &Client, format: OutputFormat
 
 fn warn_of_gaps(restore: &v1::Restore) {
     warn_of_stale(restore.stale_partitions);
+    if restore.has_withdrawn_access {
+        say(
+            "note: users, passwords and rights that were withdrawn after this point stay withdrawn; --old-access restores them",
+        );
+    }
     if !restore.is_consistent {
         say(
             "warning: this point is not a consistent cut, so transactions may be torn: one that was committed \
