@@ -383,7 +383,10 @@ func (x *CheckPasswordResponse) GetIsCurrent() bool {
 type DeleteUserRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the user.
-	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Whether to also remove the user's quota and the rules that allow it something. Its deny rules stay, because a
+	// certificate or a login token of that name still works.
+	WithRights    bool `protobuf:"varint,2,opt,name=with_rights,json=withRights,proto3" json:"with_rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -425,13 +428,22 @@ func (x *DeleteUserRequest) GetName() string {
 	return ""
 }
 
+func (x *DeleteUserRequest) GetWithRights() bool {
+	if x != nil {
+		return x.WithRights
+	}
+	return false
+}
+
 // The user no longer exists.
 type DeleteUserResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Metadata version that includes the change.
 	MetadataVersion uint64 `protobuf:"varint,1,opt,name=metadata_version,json=metadataVersion,proto3" json:"metadata_version,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Number of deny rules that still name the user. Present if "with_rights" was set.
+	KeptDenyRules *uint32 `protobuf:"varint,2,opt,name=kept_deny_rules,json=keptDenyRules,proto3,oneof" json:"kept_deny_rules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeleteUserResponse) Reset() {
@@ -467,6 +479,13 @@ func (*DeleteUserResponse) Descriptor() ([]byte, []int) {
 func (x *DeleteUserResponse) GetMetadataVersion() uint64 {
 	if x != nil {
 		return x.MetadataVersion
+	}
+	return 0
+}
+
+func (x *DeleteUserResponse) GetKeptDenyRules() uint32 {
+	if x != nil && x.KeptDenyRules != nil {
+		return *x.KeptDenyRules
 	}
 	return 0
 }
@@ -512,7 +531,9 @@ func (*ListUsersRequest) Descriptor() ([]byte, []int) {
 type ListUsersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Names of the users, sorted.
-	Names         []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	Names []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	// The certificates of the cluster's authorities in PEM format, which a user's programs must trust. Empty without TLS.
+	Authorities   string `protobuf:"bytes,2,opt,name=authorities,proto3" json:"authorities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -552,6 +573,13 @@ func (x *ListUsersResponse) GetNames() []string {
 		return x.Names
 	}
 	return nil
+}
+
+func (x *ListUsersResponse) GetAuthorities() string {
+	if x != nil {
+		return x.Authorities
+	}
+	return ""
 }
 
 // Allows a user to perform an operation, or denies it. Operations that no rule allows are denied. The user
@@ -1326,14 +1354,19 @@ const file_highwater_v1_access_service_proto_rawDesc = "" +
 	"\bpassword\x18\x02 \x01(\tR\bpassword\"6\n" +
 	"\x15CheckPasswordResponse\x12\x1d\n" +
 	"\n" +
-	"is_current\x18\x01 \x01(\bR\tisCurrent\"'\n" +
+	"is_current\x18\x01 \x01(\bR\tisCurrent\"H\n" +
 	"\x11DeleteUserRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"?\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\vwith_rights\x18\x02 \x01(\bR\n" +
+	"withRights\"\x80\x01\n" +
 	"\x12DeleteUserResponse\x12)\n" +
-	"\x10metadata_version\x18\x01 \x01(\x04R\x0fmetadataVersion\"\x12\n" +
-	"\x10ListUsersRequest\")\n" +
+	"\x10metadata_version\x18\x01 \x01(\x04R\x0fmetadataVersion\x12+\n" +
+	"\x0fkept_deny_rules\x18\x02 \x01(\rH\x00R\rkeptDenyRules\x88\x01\x01B\x12\n" +
+	"\x10_kept_deny_rules\"\x12\n" +
+	"\x10ListUsersRequest\"K\n" +
 	"\x11ListUsersResponse\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xe9\x01\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\x12 \n" +
+	"\vauthorities\x18\x02 \x01(\tR\vauthorities\"\xe9\x01\n" +
 	"\n" +
 	"AccessRule\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
@@ -1490,6 +1523,7 @@ func file_highwater_v1_access_service_proto_init() {
 	if File_highwater_v1_access_service_proto != nil {
 		return
 	}
+	file_highwater_v1_access_service_proto_msgTypes[5].OneofWrappers = []any{}
 	file_highwater_v1_access_service_proto_msgTypes[13].OneofWrappers = []any{
 		(*Quota_User)(nil),
 		(*Quota_ClientId)(nil),

@@ -2959,9 +2959,11 @@ type GetClusterStatusResponse struct {
 	// Absent if the cluster has no bucket.
 	Backup *BackupStatus `protobuf:"bytes,18,opt,name=backup,proto3" json:"backup,omitempty"`
 	// The setting cluster.name, or a name that is generated from the id. Empty up to version 0.3.0.
-	ClusterName   string `protobuf:"bytes,23,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClusterName string `protobuf:"bytes,23,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
+	// Up to ten stored access rules that can never match, each with the reason.
+	UnmatchableRules []string `protobuf:"bytes,24,rep,name=unmatchable_rules,json=unmatchableRules,proto3" json:"unmatchable_rules,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetClusterStatusResponse) Reset() {
@@ -3125,6 +3127,13 @@ func (x *GetClusterStatusResponse) GetClusterName() string {
 		return x.ClusterName
 	}
 	return ""
+}
+
+func (x *GetClusterStatusResponse) GetUnmatchableRules() []string {
+	if x != nil {
+		return x.UnmatchableRules
+	}
+	return nil
 }
 
 // State of the balancer, which moves replicas and leaders without a command.
@@ -6061,7 +6070,11 @@ type DeletedTopic struct {
 	// Time of the deletion, in milliseconds since the Unix epoch.
 	DeletedAtMs int64 `protobuf:"varint,4,opt,name=deleted_at_ms,json=deletedAtMs,proto3" json:"deleted_at_ms,omitempty"`
 	// Time at which its data is erased, unless a disk runs short earlier.
-	KeptUntilMs   int64 `protobuf:"varint,5,opt,name=kept_until_ms,json=keptUntilMs,proto3" json:"kept_until_ms,omitempty"`
+	KeptUntilMs int64 `protobuf:"varint,5,opt,name=kept_until_ms,json=keptUntilMs,proto3" json:"kept_until_ms,omitempty"`
+	// Name of the queue that returns with the topic, unless the topic gets another name. Empty if there is none.
+	Queue string `protobuf:"bytes,6,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Virtual host of that queue.
+	VirtualHost   string `protobuf:"bytes,7,opt,name=virtual_host,json=virtualHost,proto3" json:"virtual_host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6129,6 +6142,20 @@ func (x *DeletedTopic) GetKeptUntilMs() int64 {
 		return x.KeptUntilMs
 	}
 	return 0
+}
+
+func (x *DeletedTopic) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *DeletedTopic) GetVirtualHost() string {
+	if x != nil {
+		return x.VirtualHost
+	}
+	return ""
 }
 
 // The topic to bring back.
@@ -7064,7 +7091,7 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\"K\n" +
 	"\x17GetClusterStatusRequest\x120\n" +
-	"\x14min_metadata_version\x18\x01 \x01(\x04R\x12minMetadataVersion\"\x8e\a\n" +
+	"\x14min_metadata_version\x18\x01 \x01(\x04R\x12minMetadataVersion\"\xbb\a\n" +
 	"\x18GetClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12#\n" +
@@ -7089,7 +7116,8 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\x10joining_node_ids\x18\x10 \x03(\x04R\x0ejoiningNodeIds\x125\n" +
 	"\tbalancing\x18\x11 \x01(\v2\x17.highwater.v1.BalancingR\tbalancing\x122\n" +
 	"\x06backup\x18\x12 \x01(\v2\x1a.highwater.v1.BackupStatusR\x06backup\x12!\n" +
-	"\fcluster_name\x18\x17 \x01(\tR\vclusterNameB\x15\n" +
+	"\fcluster_name\x18\x17 \x01(\tR\vclusterName\x12+\n" +
+	"\x11unmatchable_rules\x18\x18 \x03(\tR\x10unmatchableRulesB\x15\n" +
 	"\x13_controller_node_id\"\x98\x01\n" +
 	"\tBalancing\x12\x1d\n" +
 	"\n" +
@@ -7327,7 +7355,7 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\x18ListDeletedTopicsRequest\x120\n" +
 	"\x14min_metadata_version\x18\x01 \x01(\x04R\x12minMetadataVersion\"O\n" +
 	"\x19ListDeletedTopicsResponse\x122\n" +
-	"\x06topics\x18\x01 \x03(\v2\x1a.highwater.v1.DeletedTopicR\x06topics\"\xa5\x01\n" +
+	"\x06topics\x18\x01 \x03(\v2\x1a.highwater.v1.DeletedTopicR\x06topics\"\xde\x01\n" +
 	"\fDeletedTopic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\tR\atopicId\x12\x1e\n" +
@@ -7335,7 +7363,9 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"partitions\x18\x03 \x01(\rR\n" +
 	"partitions\x12\"\n" +
 	"\rdeleted_at_ms\x18\x04 \x01(\x03R\vdeletedAtMs\x12\"\n" +
-	"\rkept_until_ms\x18\x05 \x01(\x03R\vkeptUntilMs\"b\n" +
+	"\rkept_until_ms\x18\x05 \x01(\x03R\vkeptUntilMs\x12\x14\n" +
+	"\x05queue\x18\x06 \x01(\tR\x05queue\x12!\n" +
+	"\fvirtual_host\x18\a \x01(\tR\vvirtualHost\"b\n" +
 	"\x14UndeleteTopicRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\tR\atopicId\x12\x19\n" +

@@ -107,8 +107,12 @@ type RestorePointChoice struct {
 	UntilMs *int64 `protobuf:"varint,3,opt,name=until_ms,json=untilMs,proto3,oneof" json:"until_ms,omitempty"`
 	// Restore it even if the bucket lacks some of its objects. Readers then stop at the missing records.
 	AllowIncomplete bool `protobuf:"varint,4,opt,name=allow_incomplete,json=allowIncomplete,proto3" json:"allow_incomplete,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Restore it even if keys were erased after it. Their records then return.
+	AllowErasedKeys bool `protobuf:"varint,5,opt,name=allow_erased_keys,json=allowErasedKeys,proto3" json:"allow_erased_keys,omitempty"`
+	// For a cluster: also restore the users, passwords, rights and certificates that were withdrawn after it.
+	OldAccess     bool `protobuf:"varint,6,opt,name=old_access,json=oldAccess,proto3" json:"old_access,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RestorePointChoice) Reset() {
@@ -165,6 +169,20 @@ func (x *RestorePointChoice) GetUntilMs() int64 {
 func (x *RestorePointChoice) GetAllowIncomplete() bool {
 	if x != nil {
 		return x.AllowIncomplete
+	}
+	return false
+}
+
+func (x *RestorePointChoice) GetAllowErasedKeys() bool {
+	if x != nil {
+		return x.AllowErasedKeys
+	}
+	return false
+}
+
+func (x *RestorePointChoice) GetOldAccess() bool {
+	if x != nil {
+		return x.OldAccess
 	}
 	return false
 }
@@ -770,8 +788,10 @@ type Restore struct {
 	IsConsistent bool `protobuf:"varint,23,opt,name=is_consistent,json=isConsistent,proto3" json:"is_consistent,omitempty"`
 	// If the point is not consistent, the newest earlier one that is. Absent if the bucket has none.
 	LastConsistentPoint *RestorePoint `protobuf:"bytes,24,opt,name=last_consistent_point,json=lastConsistentPoint,proto3" json:"last_consistent_point,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Whether the point has users or rights that are left out, because they were withdrawn after it.
+	HasWithdrawnAccess bool `protobuf:"varint,25,opt,name=has_withdrawn_access,json=hasWithdrawnAccess,proto3" json:"has_withdrawn_access,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Restore) Reset() {
@@ -872,6 +892,13 @@ func (x *Restore) GetLastConsistentPoint() *RestorePoint {
 		return x.LastConsistentPoint
 	}
 	return nil
+}
+
+func (x *Restore) GetHasWithdrawnAccess() bool {
+	if x != nil {
+		return x.HasWithdrawnAccess
+	}
+	return false
 }
 
 // A cluster's use of its bucket.
@@ -1065,13 +1092,16 @@ const file_highwater_v1_backup_service_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1e\n" +
 	"\vtaken_at_ms\x18\x03 \x01(\x03R\ttakenAtMs\x12!\n" +
-	"\fcluster_name\x18\x17 \x01(\tR\vclusterName\"\xb3\x01\n" +
+	"\fcluster_name\x18\x17 \x01(\tR\vclusterName\"\xfe\x01\n" +
 	"\x12RestorePointChoice\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\x06number\x18\x02 \x01(\x04H\x00R\x06number\x88\x01\x01\x12\x1e\n" +
 	"\buntil_ms\x18\x03 \x01(\x03H\x01R\auntilMs\x88\x01\x01\x12)\n" +
-	"\x10allow_incomplete\x18\x04 \x01(\bR\x0fallowIncompleteB\t\n" +
+	"\x10allow_incomplete\x18\x04 \x01(\bR\x0fallowIncomplete\x12*\n" +
+	"\x11allow_erased_keys\x18\x05 \x01(\bR\x0fallowErasedKeys\x12\x1d\n" +
+	"\n" +
+	"old_access\x18\x06 \x01(\bR\toldAccessB\t\n" +
 	"\a_numberB\v\n" +
 	"\t_until_ms\"\x80\x01\n" +
 	"\x19CreateRestorePointRequest\x12\x1e\n" +
@@ -1113,7 +1143,7 @@ const file_highwater_v1_backup_service_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"G\n" +
 	"\x14RestoreTopicResponse\x12/\n" +
-	"\arestore\x18\x01 \x01(\v2\x15.highwater.v1.RestoreR\arestore\"\xb4\x03\n" +
+	"\arestore\x18\x01 \x01(\v2\x15.highwater.v1.RestoreR\arestore\"\xe6\x03\n" +
 	"\aRestore\x120\n" +
 	"\x05point\x18\x01 \x01(\v2\x1a.highwater.v1.RestorePointR\x05point\x12\x16\n" +
 	"\x06topics\x18\x02 \x01(\x04R\x06topics\x12\x16\n" +
@@ -1125,7 +1155,8 @@ const file_highwater_v1_backup_service_proto_rawDesc = "" +
 	"\x12pending_partitions\x18\a \x01(\x04R\x11pendingPartitions\x12.\n" +
 	"\x10metadata_version\x18\b \x01(\x04H\x00R\x0fmetadataVersion\x88\x01\x01\x12#\n" +
 	"\ris_consistent\x18\x17 \x01(\bR\fisConsistent\x12N\n" +
-	"\x15last_consistent_point\x18\x18 \x01(\v2\x1a.highwater.v1.RestorePointR\x13lastConsistentPointB\x13\n" +
+	"\x15last_consistent_point\x18\x18 \x01(\v2\x1a.highwater.v1.RestorePointR\x13lastConsistentPoint\x120\n" +
+	"\x14has_withdrawn_access\x18\x19 \x01(\bR\x12hasWithdrawnAccessB\x13\n" +
 	"\x11_metadata_version\"\xcf\x05\n" +
 	"\fBackupStatus\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12$\n" +

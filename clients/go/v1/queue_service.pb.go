@@ -215,7 +215,7 @@ type CreateQueueRequest struct {
 	MaxMessages *uint64 `protobuf:"varint,5,opt,name=max_messages,json=maxMessages,proto3,oneof" json:"max_messages,omitempty"`
 	// Maximum total size of these messages, in bytes. Absent for no limit.
 	MaxBytes *uint64 `protobuf:"varint,6,opt,name=max_bytes,json=maxBytes,proto3,oneof" json:"max_bytes,omitempty"`
-	// What happens at these limits. By default, the oldest messages are dropped.
+	// What happens at these limits. By default, new messages are rejected.
 	Overflow QueueOverflow `protobuf:"varint,7,opt,name=overflow,proto3,enum=highwater.v1.QueueOverflow" json:"overflow,omitempty"`
 	// Highest priority of the messages, 1 to 255. Absent for a queue without priorities.
 	MaxPriority *uint32 `protobuf:"varint,8,opt,name=max_priority,json=maxPriority,proto3,oneof" json:"max_priority,omitempty"`
@@ -417,7 +417,7 @@ type AlterQueueRequest struct {
 	MaxMessages *uint64 `protobuf:"varint,5,opt,name=max_messages,json=maxMessages,proto3,oneof" json:"max_messages,omitempty"`
 	// Maximum total size of these messages, in bytes.
 	MaxBytes *uint64 `protobuf:"varint,6,opt,name=max_bytes,json=maxBytes,proto3,oneof" json:"max_bytes,omitempty"`
-	// What happens at these limits.
+	// What happens at these limits. By default, the first limit of a queue rejects new messages.
 	Overflow QueueOverflow `protobuf:"varint,7,opt,name=overflow,proto3,enum=highwater.v1.QueueOverflow" json:"overflow,omitempty"`
 	// Limits to remove. A limit that the request also sets is rejected with INVALID_REQUEST.
 	RemoveLimits []QueueLimit `protobuf:"varint,8,rep,packed,name=remove_limits,json=removeLimits,proto3,enum=highwater.v1.QueueLimit" json:"remove_limits,omitempty"`
@@ -3360,7 +3360,8 @@ type QueuePolicy struct {
 	MaxMessages *uint64 `protobuf:"varint,7,opt,name=max_messages,json=maxMessages,proto3,oneof" json:"max_messages,omitempty"`
 	// Maximum total size of these messages, in bytes. Absent if this is left to the queues.
 	MaxBytes *uint64 `protobuf:"varint,8,opt,name=max_bytes,json=maxBytes,proto3,oneof" json:"max_bytes,omitempty"`
-	// What happens at these limits. Does not apply to queues that differ from the default.
+	// What happens at these limits. By default, new messages are rejected. Applies only to queues that would drop their
+	// oldest messages.
 	Overflow QueueOverflow `protobuf:"varint,9,opt,name=overflow,proto3,enum=highwater.v1.QueueOverflow" json:"overflow,omitempty"`
 	// Virtual host. Empty means "/".
 	VirtualHost string `protobuf:"bytes,10,opt,name=virtual_host,json=virtualHost,proto3" json:"virtual_host,omitempty"`

@@ -71,7 +71,7 @@ type QueueServiceClient interface {
 	// that are already in the queue, except for those that consumers hold.
 	AlterQueue(ctx context.Context, in *AlterQueueRequest, opts ...grpc.CallOption) (*AlterQueueResponse, error)
 	// Deletes a queue and its messages. If the queue's topic existed before the queue, the topic and its records
-	// stay.
+	// stay. Otherwise, AdminService.UndeleteTopic can bring a durable queue back for a while.
 	DeleteQueue(ctx context.Context, in *DeleteQueueRequest, opts ...grpc.CallOption) (*DeleteQueueResponse, error)
 	// Lists the queues by name, page by page.
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
@@ -382,7 +382,7 @@ type QueueServiceServer interface {
 	// that are already in the queue, except for those that consumers hold.
 	AlterQueue(context.Context, *AlterQueueRequest) (*AlterQueueResponse, error)
 	// Deletes a queue and its messages. If the queue's topic existed before the queue, the topic and its records
-	// stay.
+	// stay. Otherwise, AdminService.UndeleteTopic can bring a durable queue back for a while.
 	DeleteQueue(context.Context, *DeleteQueueRequest) (*DeleteQueueResponse, error)
 	// Lists the queues by name, page by page.
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)

@@ -223,7 +223,10 @@ type WriteRequest struct {
 	// of these keys has a record at or after that offset. Pass next_offsets of the Read that the decision rests on, or
 	// the offset of the key's last record plus 1. With 0, the keys must have no record. A record of an open transaction
 	// counts.
-	PerKey        bool `protobuf:"varint,6,opt,name=per_key,json=perKey,proto3" json:"per_key,omitempty"`
+	PerKey bool `protobuf:"varint,6,opt,name=per_key,json=perKey,proto3" json:"per_key,omitempty"`
+	// The cursor of the Read from which expected_offset comes. If the log has lost records since, as in a restore, the
+	// call fails with OFFSET_MISMATCH, even though new records have got their offsets.
+	Cursor        string `protobuf:"bytes,7,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -298,6 +301,13 @@ func (x *WriteRequest) GetPerKey() bool {
 		return x.PerKey
 	}
 	return false
+}
+
+func (x *WriteRequest) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
 }
 
 // Where the records are.
@@ -1195,14 +1205,15 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\x06_valueB\x0f\n" +
 	"\r_timestamp_msB\f\n" +
 	"\n" +
-	"_partition\"\x8b\x02\n" +
+	"_partition\"\xa3\x02\n" +
 	"\fWriteRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x121\n" +
 	"\arecords\x18\x02 \x03(\v2\x17.highwater.v1.NewRecordR\arecords\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\tR\x05token\x12A\n" +
 	"\vtransaction\x18\x04 \x01(\v2\x1f.highwater.v1.TransactionHandleR\vtransaction\x12,\n" +
 	"\x0fexpected_offset\x18\x05 \x01(\x03H\x00R\x0eexpectedOffset\x88\x01\x01\x12\x17\n" +
-	"\aper_key\x18\x06 \x01(\bR\x06perKeyB\x12\n" +
+	"\aper_key\x18\x06 \x01(\bR\x06perKey\x12\x16\n" +
+	"\x06cursor\x18\a \x01(\tR\x06cursorB\x12\n" +
 	"\x10_expected_offset\"_\n" +
 	"\rWriteResponse\x12\x1e\n" +
 	"\n" +

@@ -303,26 +303,32 @@ class CheckPasswordResponse(_message.Message):
     def __init__(self, is_current: _Optional[bool] = ...) -> None: ...
 
 class DeleteUserRequest(_message.Message):
-    __slots__ = ("name",)
+    __slots__ = ("name", "with_rights")
     NAME_FIELD_NUMBER: _ClassVar[int]
+    WITH_RIGHTS_FIELD_NUMBER: _ClassVar[int]
     name: str
-    def __init__(self, name: _Optional[str] = ...) -> None: ...
+    with_rights: bool
+    def __init__(self, name: _Optional[str] = ..., with_rights: _Optional[bool] = ...) -> None: ...
 
 class DeleteUserResponse(_message.Message):
-    __slots__ = ("metadata_version",)
+    __slots__ = ("metadata_version", "kept_deny_rules")
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
+    KEPT_DENY_RULES_FIELD_NUMBER: _ClassVar[int]
     metadata_version: int
-    def __init__(self, metadata_version: _Optional[int] = ...) -> None: ...
+    kept_deny_rules: int
+    def __init__(self, metadata_version: _Optional[int] = ..., kept_deny_rules: _Optional[int] = ...) -> None: ...
 
 class ListUsersRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class ListUsersResponse(_message.Message):
-    __slots__ = ("names",)
+    __slots__ = ("names", "authorities")
     NAMES_FIELD_NUMBER: _ClassVar[int]
+    AUTHORITIES_FIELD_NUMBER: _ClassVar[int]
     names: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, names: _Optional[_Iterable[str]] = ...) -> None: ...
+    authorities: str
+    def __init__(self, names: _Optional[_Iterable[str]] = ..., authorities: _Optional[str] = ...) -> None: ...
 
 class AccessRule(_message.Message):
     __slots__ = ("user", "host", "operation", "deny", "resource", "name", "prefix")
@@ -854,7 +860,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, min_metadata_version: _Optional[int] = ...) -> None: ...
 
 class GetClusterStatusResponse(_message.Message):
-    __slots__ = ("cluster_id", "feature_level", "is_healthy", "controller_node_id", "metadata_voter_ids", "metadata_version", "answering_node_id", "nodes", "topics", "partitions", "unavailable", "under_replicated", "quarantined", "reassignments", "awaited_node_ids", "joining_node_ids", "balancing", "backup", "cluster_name")
+    __slots__ = ("cluster_id", "feature_level", "is_healthy", "controller_node_id", "metadata_voter_ids", "metadata_version", "answering_node_id", "nodes", "topics", "partitions", "unavailable", "under_replicated", "quarantined", "reassignments", "awaited_node_ids", "joining_node_ids", "balancing", "backup", "cluster_name", "unmatchable_rules")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     IS_HEALTHY_FIELD_NUMBER: _ClassVar[int]
@@ -874,6 +880,7 @@ class GetClusterStatusResponse(_message.Message):
     BALANCING_FIELD_NUMBER: _ClassVar[int]
     BACKUP_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_NAME_FIELD_NUMBER: _ClassVar[int]
+    UNMATCHABLE_RULES_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     feature_level: int
     is_healthy: bool
@@ -893,7 +900,8 @@ class GetClusterStatusResponse(_message.Message):
     balancing: Balancing
     backup: BackupStatus
     cluster_name: str
-    def __init__(self, cluster_id: _Optional[str] = ..., feature_level: _Optional[int] = ..., is_healthy: _Optional[bool] = ..., controller_node_id: _Optional[int] = ..., metadata_voter_ids: _Optional[_Iterable[int]] = ..., metadata_version: _Optional[int] = ..., answering_node_id: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[NodeStatus, _Mapping]]] = ..., topics: _Optional[int] = ..., partitions: _Optional[int] = ..., unavailable: _Optional[_Union[PartitionProblems, _Mapping]] = ..., under_replicated: _Optional[_Union[PartitionProblems, _Mapping]] = ..., quarantined: _Optional[_Union[PartitionProblems, _Mapping]] = ..., reassignments: _Optional[int] = ..., awaited_node_ids: _Optional[_Iterable[int]] = ..., joining_node_ids: _Optional[_Iterable[int]] = ..., balancing: _Optional[_Union[Balancing, _Mapping]] = ..., backup: _Optional[_Union[BackupStatus, _Mapping]] = ..., cluster_name: _Optional[str] = ...) -> None: ...
+    unmatchable_rules: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, cluster_id: _Optional[str] = ..., feature_level: _Optional[int] = ..., is_healthy: _Optional[bool] = ..., controller_node_id: _Optional[int] = ..., metadata_voter_ids: _Optional[_Iterable[int]] = ..., metadata_version: _Optional[int] = ..., answering_node_id: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[NodeStatus, _Mapping]]] = ..., topics: _Optional[int] = ..., partitions: _Optional[int] = ..., unavailable: _Optional[_Union[PartitionProblems, _Mapping]] = ..., under_replicated: _Optional[_Union[PartitionProblems, _Mapping]] = ..., quarantined: _Optional[_Union[PartitionProblems, _Mapping]] = ..., reassignments: _Optional[int] = ..., awaited_node_ids: _Optional[_Iterable[int]] = ..., joining_node_ids: _Optional[_Iterable[int]] = ..., balancing: _Optional[_Union[Balancing, _Mapping]] = ..., backup: _Optional[_Union[BackupStatus, _Mapping]] = ..., cluster_name: _Optional[str] = ..., unmatchable_rules: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Balancing(_message.Message):
     __slots__ = ("is_enabled", "is_balanced", "activities", "pinned_partitions")
@@ -1373,18 +1381,22 @@ class ListDeletedTopicsResponse(_message.Message):
     def __init__(self, topics: _Optional[_Iterable[_Union[DeletedTopic, _Mapping]]] = ...) -> None: ...
 
 class DeletedTopic(_message.Message):
-    __slots__ = ("name", "topic_id", "partitions", "deleted_at_ms", "kept_until_ms")
+    __slots__ = ("name", "topic_id", "partitions", "deleted_at_ms", "kept_until_ms", "queue", "virtual_host")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     DELETED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     KEPT_UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    QUEUE_FIELD_NUMBER: _ClassVar[int]
+    VIRTUAL_HOST_FIELD_NUMBER: _ClassVar[int]
     name: str
     topic_id: str
     partitions: int
     deleted_at_ms: int
     kept_until_ms: int
-    def __init__(self, name: _Optional[str] = ..., topic_id: _Optional[str] = ..., partitions: _Optional[int] = ..., deleted_at_ms: _Optional[int] = ..., kept_until_ms: _Optional[int] = ...) -> None: ...
+    queue: str
+    virtual_host: str
+    def __init__(self, name: _Optional[str] = ..., topic_id: _Optional[str] = ..., partitions: _Optional[int] = ..., deleted_at_ms: _Optional[int] = ..., kept_until_ms: _Optional[int] = ..., queue: _Optional[str] = ..., virtual_host: _Optional[str] = ...) -> None: ...
 
 class UndeleteTopicRequest(_message.Message):
     __slots__ = ("topic", "topic_id", "new_name")
@@ -1506,16 +1518,20 @@ class RestorePoint(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., number: _Optional[int] = ..., taken_at_ms: _Optional[int] = ..., cluster_name: _Optional[str] = ...) -> None: ...
 
 class RestorePointChoice(_message.Message):
-    __slots__ = ("cluster_id", "number", "until_ms", "allow_incomplete")
+    __slots__ = ("cluster_id", "number", "until_ms", "allow_incomplete", "allow_erased_keys", "old_access")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
     ALLOW_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
+    ALLOW_ERASED_KEYS_FIELD_NUMBER: _ClassVar[int]
+    OLD_ACCESS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     number: int
     until_ms: int
     allow_incomplete: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., number: _Optional[int] = ..., until_ms: _Optional[int] = ..., allow_incomplete: _Optional[bool] = ...) -> None: ...
+    allow_erased_keys: bool
+    old_access: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., number: _Optional[int] = ..., until_ms: _Optional[int] = ..., allow_incomplete: _Optional[bool] = ..., allow_erased_keys: _Optional[bool] = ..., old_access: _Optional[bool] = ...) -> None: ...
 
 class CreateRestorePointRequest(_message.Message):
     __slots__ = ("since_ms", "is_full", "takes_over")
@@ -1611,7 +1627,7 @@ class RestoreTopicResponse(_message.Message):
     def __init__(self, restore: _Optional[_Union[Restore, _Mapping]] = ...) -> None: ...
 
 class Restore(_message.Message):
-    __slots__ = ("point", "topics", "queues", "users", "size_bytes", "stale_partitions", "pending_partitions", "metadata_version", "is_consistent", "last_consistent_point")
+    __slots__ = ("point", "topics", "queues", "users", "size_bytes", "stale_partitions", "pending_partitions", "metadata_version", "is_consistent", "last_consistent_point", "has_withdrawn_access")
     POINT_FIELD_NUMBER: _ClassVar[int]
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     QUEUES_FIELD_NUMBER: _ClassVar[int]
@@ -1622,6 +1638,7 @@ class Restore(_message.Message):
     METADATA_VERSION_FIELD_NUMBER: _ClassVar[int]
     IS_CONSISTENT_FIELD_NUMBER: _ClassVar[int]
     LAST_CONSISTENT_POINT_FIELD_NUMBER: _ClassVar[int]
+    HAS_WITHDRAWN_ACCESS_FIELD_NUMBER: _ClassVar[int]
     point: RestorePoint
     topics: int
     queues: int
@@ -1632,7 +1649,8 @@ class Restore(_message.Message):
     metadata_version: int
     is_consistent: bool
     last_consistent_point: RestorePoint
-    def __init__(self, point: _Optional[_Union[RestorePoint, _Mapping]] = ..., topics: _Optional[int] = ..., queues: _Optional[int] = ..., users: _Optional[int] = ..., size_bytes: _Optional[int] = ..., stale_partitions: _Optional[int] = ..., pending_partitions: _Optional[int] = ..., metadata_version: _Optional[int] = ..., is_consistent: _Optional[bool] = ..., last_consistent_point: _Optional[_Union[RestorePoint, _Mapping]] = ...) -> None: ...
+    has_withdrawn_access: bool
+    def __init__(self, point: _Optional[_Union[RestorePoint, _Mapping]] = ..., topics: _Optional[int] = ..., queues: _Optional[int] = ..., users: _Optional[int] = ..., size_bytes: _Optional[int] = ..., stale_partitions: _Optional[int] = ..., pending_partitions: _Optional[int] = ..., metadata_version: _Optional[int] = ..., is_consistent: _Optional[bool] = ..., last_consistent_point: _Optional[_Union[RestorePoint, _Mapping]] = ..., has_withdrawn_access: _Optional[bool] = ...) -> None: ...
 
 class BackupStatus(_message.Message):
     __slots__ = ("bucket", "interval_ms", "newest", "age_ms", "stale_partitions", "backlog_bytes", "cold_bytes", "borrowed_bytes", "problems", "lost_objects", "needs_source", "returning_bytes", "returning_replicas", "standby_interval_ms", "standby_age_ms", "deleted_topics_with_source")
@@ -3501,20 +3519,22 @@ class NewRecord(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., headers: _Optional[_Iterable[_Union[Header, _Mapping]]] = ..., timestamp_ms: _Optional[int] = ..., partition: _Optional[int] = ...) -> None: ...
 
 class WriteRequest(_message.Message):
-    __slots__ = ("topic", "records", "token", "transaction", "expected_offset", "per_key")
+    __slots__ = ("topic", "records", "token", "transaction", "expected_offset", "per_key", "cursor")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     TRANSACTION_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_OFFSET_FIELD_NUMBER: _ClassVar[int]
     PER_KEY_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
     topic: str
     records: _containers.RepeatedCompositeFieldContainer[NewRecord]
     token: str
     transaction: TransactionHandle
     expected_offset: int
     per_key: bool
-    def __init__(self, topic: _Optional[str] = ..., records: _Optional[_Iterable[_Union[NewRecord, _Mapping]]] = ..., token: _Optional[str] = ..., transaction: _Optional[_Union[TransactionHandle, _Mapping]] = ..., expected_offset: _Optional[int] = ..., per_key: _Optional[bool] = ...) -> None: ...
+    cursor: str
+    def __init__(self, topic: _Optional[str] = ..., records: _Optional[_Iterable[_Union[NewRecord, _Mapping]]] = ..., token: _Optional[str] = ..., transaction: _Optional[_Union[TransactionHandle, _Mapping]] = ..., expected_offset: _Optional[int] = ..., per_key: _Optional[bool] = ..., cursor: _Optional[str] = ...) -> None: ...
 
 class WriteResponse(_message.Message):
     __slots__ = ("partitions", "offsets", "token")
