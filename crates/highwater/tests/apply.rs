@@ -21,7 +21,7 @@ client_ids.batch = { quota = { consume = "1MB" } }
 [users.billing]
 password_file = "billing.password"
 allow = [{ topic = "orders", to = ["read", "describe-configs"] }, { group = "billing*", to = ["read"] }]
-deny = [{ cluster = true, to = ["alter"], host = "::1" }, { topic = "a*", literal = true, to = ["all"] }]
+deny = [{ cluster = true, to = ["alter"], host = "::1" }, { topic = "a*", to = ["all"] }]
 quota = { produce = "10MiB" }
 "#;
 
@@ -94,7 +94,8 @@ fn a_listed_object_is_owned_whole_and_others_stay() {
     {
         assert!(code == 3 && shown.contains(line), "{line} is not in {shown}");
     }
-    node.stdout(&["apply", &path]);
+    assert!(refusal(&node, &["apply", &path]).contains("without its deny rule"));
+    node.stdout(&["apply", "--allow-destructive", &path]);
     assert!(!node.stdout(&["acl", "list"]).contains("billing"));
     let unlisted = node.stdout(&["diff", "--unlisted", &path]);
     assert!(unlisted.starts_with("? topic orders\n") && !unlisted.contains("mail"), "{unlisted}");
@@ -148,7 +149,8 @@ fn whatever_can_delete_records_needs_a_flag() {
         ("queues.mail = { delivery_limit = 5 }".to_owned(), "dead letters are deleted"),
         ("queues.'mail.failed'.message_ttl = '1d'".to_owned(), "a shorter time to live"),
         (
-            "queues.pong = { dead_letter_queue = 'ping', max_bytes = '1GiB' }".to_owned(),
+            "queues.pong = { dead_letter_queue = 'ping', max_bytes = '1GiB', overflow = 'drop-oldest' }"
+                .to_owned(),
             "a lower maximum length",
         ),
         ("queues.capped = {}".to_owned(), "a policy's limit"),
@@ -184,6 +186,8 @@ fn a_bad_file_changes_nothing_and_each_cause_has_its_line() {
         ("queues.gone = { absent = true, max_messages = 1 }", "cannot have other keys"),
         ("users.a.password_env = 'NO_SUCH_VARIABLE'", "NO_SUCH_VARIABLE"),
         ("users.b.allow = [{ topic = 'orders', to = ['eat'] }]", "not \"eat\""),
+        ("users.d.deny = [{ topic = '*-secret', to = ['all'] }]", "would match nothing"),
+        ("users.'e,f'.deny = [{ topic = 'orders', to = ['all'] }]", "would match nobody"),
         ("users.twice = {}", "is also in"),
     ];
     file(folder.path(), format!("{}\ntopics.fine = {{}}", lines.map(|(line, _)| line).join("\n")));
@@ -259,4 +263,16 @@ fn new_nodes_create_what_is_missing_before_they_are_ready_and_revert_nothing() {
     let checked =
         program(BINARY).args(["serve", "--check", "--config"]).arg(cluster.file("node-3.toml")).output();
     assert!(stderr(&checked.unwrap()).contains("shop.toml:2: partitions takes"));
+}
+
+#[test]
+fn a_large_file_is_read_in_pieces_and_each_cause_keeps_its_line() {
+    let (folder, node) = started();
+    let topics: String = (0..5000).map(|number| format!("t{number} = {{ absent = true }}\n")).collect();
+    let path = file(folder.path(), format!("[topics]\n{topics}orders = {{ partition = 1 }}\n"));
+    assert!(refusal(&node, &["diff", &path]).contains(":5002: unknown key partition"));
+    let path = file(folder.path(), format!("[topics]\n{topics}t7 = {{}}\n"));
+    assert!(refusal(&node, &["diff", &path]).contains(":5002: duplicate key"));
+    let path = file(folder.path(), format!("topics = {{\n{}}}\n", topics.replace('\n', ",\n").repeat(10)));
+    assert!(refusal(&node, &["diff", &path]).contains("more than 1 MiB"));
 }

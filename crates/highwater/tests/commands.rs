@@ -6,6 +6,7 @@ mod habits;
 mod inspect;
 mod keys;
 mod records;
+mod right_results;
 mod shell;
 mod topics;
 mod transactions;

@@ -198,18 +198,20 @@ fn coordinators_are_spread_once_and_stay_when_other_topics_are_uneven() {
 }
 
 #[test]
-fn an_internal_topic_gets_three_replicas_once_there_are_three_nodes() {
+fn an_internal_topic_and_a_default_factor_get_three_replicas_once_there_are_three_nodes() {
     let mut world = World::new(&[1, 2], vec![nodes(&[1])]);
     accept(&mut world.state, &create_with(2, "__groups", vec![nodes(&[1]); 4], &[]));
     accept(&mut world.state, &ready(2, 0..4));
+    accept(&mut world.state, &with_default_factor(create_with(3, "payments", vec![nodes(&[1]); 2], &[])));
+    accept(&mut world.state, &ready(3, 0..2));
     let factors = |world: &World| {
-        [1, 2].map(|id| world.state.image().topic(topic_id(id)).expect("live").replication_factor())
+        [1, 2, 3].map(|id| world.state.image().topic(topic_id(id)).expect("live").replication_factor())
     };
     world.settle(1);
-    assert_eq!(factors(&world), [1, 1]);
+    assert_eq!(factors(&world), [1, 1, 1]);
     accept(&mut world.state, &register(3));
     world.settle(1);
-    assert_eq!(factors(&world), [1, 3]);
+    assert_eq!(factors(&world), [1, 3, 3]);
 }
 
 #[test]

@@ -428,6 +428,11 @@ fn a_log_and_a_snapshot_of_level_20_are_read_and_written_unchanged() {
 }
 
 #[test]
+fn a_log_and_a_snapshot_of_level_22_are_read_and_written_unchanged() {
+    compare("level-22", &crate::hosts::level_22());
+}
+
+#[test]
 fn a_cluster_rises_to_level_2_while_a_partition_is_being_created() {
     let mut state = MetadataState::default();
     for command in level_1() {

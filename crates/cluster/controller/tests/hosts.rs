@@ -1,11 +1,12 @@
 //! Tests the commands for virtual hosts, and which topics their queues and streams get.
 
 use highwater_controller::{
-    FeatureLevel, HostStep, MetadataCommand, MetadataDelta, MetadataState, TopicRecord,
+    BackupChange, FeatureLevel, HostStep, MetadataCommand, MetadataDelta, MetadataState, TopicRecord,
 };
 use highwater_routing::{
-    ApplyTo, Argument, Arguments, Binding, Destination, ExchangeProperties, HostChange, HostId, HostSettings,
-    Policy, PolicyKind, PolicySettings, Queue, QueueProperties, QueueType, RoutingChange,
+    ApplyTo, Argument, Arguments, Binding, Delays, DeletionEpoch, DeletionStep, Destination,
+    ExchangeProperties, HostChange, HostId, HostSettings, Policy, PolicyKind, PolicySettings, Queue,
+    QueueProperties, QueueType, RoutingChange,
 };
 use highwater_types::TimestampMs;
 use highwater_types::limits::POLICIES_MAX_IN_UPGRADE;
@@ -316,4 +317,71 @@ fn a_message_keeps_the_time_to_live_of_its_arrival_once_all_nodes_can_remember_i
     let often = ttls_by_arrival(20, &["message-ttl=50", "message-ttl=5"].repeat(20));
     assert_eq!(often[..25], [900; 25], "forgotten periods let nothing expire early");
     assert_eq!(often[25..], [50, 5].repeat(8));
+}
+
+fn update(after: HostSettings) -> HostChange {
+    HostChange::Update { name: "shop".into(), before: HostSettings::default(), after }
+}
+
+fn deletion_step(name: &str, id: u128, epoch: u64, step: DeletionStep) -> HostChange {
+    let (name, topic, epoch) = (name.into(), topic_id(id), DeletionEpoch(epoch));
+    within("shop", RoutingChange::DeleteIfUnused { name, topic, epoch, step })
+}
+
+/// Covers what feature level 22 has added. It ends with the deleted queue `jobs`, and an announced deletion of `idle`.
+pub(crate) fn level_22() -> Vec<MetadataCommand> {
+    let delays = Delays { until: TimestampMs(9), purged_at: TimestampMs(5) };
+    let changes = [
+        update(HostSettings { is_protected: true, ..HostSettings::default() }),
+        update(HostSettings { queues_max: Some(5), ..HostSettings::default() }),
+        queue("shop", 1, "jobs", "x-message-ttl=900"),
+        bind("shop", "amq.direct", "jobs"),
+        within("shop", RoutingChange::NoteDelays { name: "jobs".into(), topic: topic_id(1), delays }),
+        queue("shop", 2, "idle", ""),
+        deletion_step("idle", 2, 0, DeletionStep::AnnounceIfEmpty),
+    ];
+    let mut commands = cluster_at(FeatureLevel(22));
+    commands.extend([
+        command(&changes),
+        with_default_factor(create_with(3, "orders", vec![nodes(&[1])], &[])),
+        MetadataCommand::ChangeBackup(BackupChange::NoteErasure(topic_id(3))),
+        delete(1),
+    ]);
+    commands
+}
+
+fn at_level_22() -> MetadataState {
+    let mut state = MetadataState::default();
+    level_22().iter().for_each(|command| _ = accept(&mut state, command));
+    state
+}
+
+#[test]
+fn changes_of_a_host_that_start_from_the_same_settings_all_take_effect() {
+    let state = at_level_22();
+    let settings = &state.image().hosts().get(&"shop".into()).unwrap().settings;
+    assert_eq!((settings.is_protected, settings.queues_max), (true, Some(5)));
+}
+
+#[test]
+fn a_queue_returns_with_its_topic_its_settings_and_its_bindings() {
+    let mut state = at_level_22();
+    let name = state.image().deleted_topic(topic_id(1)).unwrap().name.to_string();
+    accept(&mut state, &MetadataCommand::UndeleteTopic { topic: topic_id(1), name });
+    let routing = &state.image().hosts().get(&"shop".into()).unwrap().routing;
+    assert_eq!(routing.queue("jobs").unwrap().properties.options.message_ttl_ms, Some(900));
+    assert_eq!(routing.bindings_to(Destination::Queue("jobs".into())).count(), 1);
+    assert_eq!(MetadataState::restore(&state.snapshot()), Ok(state));
+}
+
+#[test]
+fn a_deletion_on_request_has_no_effect_once_it_is_cancelled() {
+    for is_cancelled in [true, false] {
+        let mut state = at_level_22();
+        if is_cancelled {
+            commit(&mut state, &[deletion_step("idle", 2, 1, DeletionStep::Cancel)]);
+        }
+        commit(&mut state, &[deletion_step("idle", 2, 1, DeletionStep::DeleteOnRequest)]);
+        assert_eq!(state.image().hosts().queue(&"shop".into(), "idle").is_some(), is_cancelled);
+    }
 }

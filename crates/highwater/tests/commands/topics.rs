@@ -5,7 +5,63 @@ use std::process::{Command, Stdio};
 
 use highwater_harness::{installed, require};
 
-use crate::support::node::{BINARY, started, stderr};
+use crate::support::node::{BINARY, Node, started, stderr};
+
+/// Types a command and an answer, and returns what the terminal shows.
+fn on_terminal(node: &Node, command: &str, answer: &[u8]) -> String {
+    // `script` runs a command on a terminal of its own.
+    let mut terminal = Command::new("script");
+    terminal.args(["--quiet", "--command", &format!(r#""$BINARY" {command}"#), "/dev/null"]);
+    terminal.env("BINARY", BINARY).env("HIGHWATER_SERVER", &node.address);
+    let mut terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it is installed");
+    let mut keyboard = terminal.stdin.take().expect("stdin is piped");
+    keyboard.write_all(answer).expect("it reads");
+    String::from_utf8(terminal.wait_with_output().expect("it ends").stdout).expect("text")
+}
+
+#[test]
+fn on_a_terminal_queue_delete_asks_and_the_queue_can_be_brought_back() {
+    require!(installed("script", "bsdutils"));
+    let (_folder, node) = started();
+    node.stdout(&["queue", "create", "jobs"]);
+    node.stdout(&["queue", "put", "jobs", "one", "two", "three"]);
+    node.stdout(&["queue", "take", "jobs", "--count", "1"]);
+    let declined = on_terminal(&node, "queue delete jobs", b"n\n");
+    assert!(
+        declined.contains("jobs with 2 messages") && declined.contains("nothing was changed"),
+        "{declined}"
+    );
+    let confirmed = on_terminal(&node, "queue delete jobs", b"y\n");
+    assert!(confirmed.contains("`highwater queue undelete jobs`"), "{confirmed}");
+    node.stdout(&["queue", "undelete", "jobs"]);
+    assert_eq!(node.stdout(&["queue", "take", "jobs", "--until-empty"]), "two\nthree\n");
+    node.stdout(&["queue", "delete", "jobs"]);
+    node.stdout(&["queue", "create", "jobs"]);
+    assert!(stderr(&node.run(&["queue", "undelete", "jobs"])).contains("--as rescued"));
+}
+
+#[test]
+fn on_a_terminal_a_shorter_retention_asks_if_it_deletes_records() {
+    require!(installed("script", "bsdutils"));
+    let (_folder, node) = started();
+    node.stdout(&["topic", "create", "t"]);
+    assert!(node.feed(&["produce", "t"], b"one\n").status.success());
+    for command in [
+        "topic alter t --set retention.ms=1",
+        "topic alter t --set retention.bytes=1",
+        "cluster set retention.ms=1",
+    ] {
+        let declined = on_terminal(&node, command, b"n\n");
+        assert!(
+            declined.contains("records of t") && declined.contains("nothing was changed"),
+            "{command}: {declined}"
+        );
+    }
+    assert!(on_terminal(&node, "topic alter t --set retention.ms=1d", b"n\n").contains("changed topic t"));
+    assert!(
+        on_terminal(&node, "cluster set retention.ms=1", b"n\n").contains("changed the cluster's settings")
+    );
+}
 
 #[test]
 fn on_a_terminal_topic_delete_asks_and_the_topic_can_be_brought_back() {
@@ -13,17 +69,7 @@ fn on_a_terminal_topic_delete_asks_and_the_topic_can_be_brought_back() {
     let (_folder, node) = started();
     node.stdout(&["topic", "create", "t"]);
     assert!(node.feed(&["produce", "t"], b"one\ntwo\n").status.success());
-    let answering = |answer: &[u8]| {
-        // `script` runs a command on a terminal of its own.
-        let mut terminal = Command::new("script");
-        terminal.args(["--quiet", "--command", r#""$BINARY" topic delete t"#, "/dev/null"]);
-        terminal.env("BINARY", BINARY).env("HIGHWATER_SERVER", &node.address);
-        let mut terminal =
-            terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it is installed");
-        let mut keyboard = terminal.stdin.take().expect("stdin is piped");
-        keyboard.write_all(answer).expect("it reads");
-        String::from_utf8(terminal.wait_with_output().expect("it ends").stdout).expect("text")
-    };
+    let answering = |answer: &[u8]| on_terminal(&node, "topic delete t", answer);
     let declined = answering(b"n\n");
     assert!(
         declined.contains("t: 1 partition with up to 2 records") && declined.contains("nothing was changed"),

@@ -292,3 +292,31 @@ async fn forwarded_writes_without_tokens_are_stored_at_most_once_when_their_lead
         }
     }
 }
+
+#[tokio::test]
+async fn waiting_calls_on_many_streams_stay_within_the_nodes_memory() {
+    let data = tempfile::tempdir().unwrap();
+    let node = TestNode::start_in(data, |config| highwater_server::NodeConfig {
+        memory_bytes_max: Some(1 << 30),
+        ..config
+    })
+    .await;
+    node.admin().await.create_topic(keyed_topic(1)).await.unwrap();
+    let (key, mut streams) = ("k".repeat(16_000), Vec::new());
+    // Each stream holds 1 MB, and the pool has 16 MiB.
+    let refusal = loop {
+        assert!(streams.len() < 17, "the node holds all calls");
+        let mut stream = Stream::open(node.connect().await, None).await;
+        (0..60).for_each(|id| stream.send(id, Call::Read(read(&key, WAIT_MS))));
+        stream.send(60, Call::Read(read("ada", 0)));
+        let answer = stream.answer().await.1;
+        streams.push(stream);
+        if let Err(code) = answer {
+            break code;
+        }
+    };
+    assert_eq!(refusal, "UNAVAILABLE");
+    let mut other = Stream::open(node.connect().await, None).await;
+    other.send(1, create("bob"));
+    assert_eq!(other.answer().await, (1, Ok(1)));
+}

@@ -4,7 +4,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 
 use futures_util::{StreamExt as _, stream};
-use highwater_client::{Admin, Client};
+use highwater_client::{Admin, Client, ClientError, ProducerRecord};
 use highwater_harness::eventually_some;
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;

@@ -194,3 +194,9 @@ impl Seeded {
         self.next() % bound
     }
 }
+
+pub(crate) fn with_default_factor(mut create: MetadataCommand) -> MetadataCommand {
+    let MetadataCommand::CreateTopic { is_default_factor, .. } = &mut create else { panic!("{create:?}") };
+    *is_default_factor = true;
+    create
+}
