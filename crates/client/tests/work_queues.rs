@@ -325,7 +325,8 @@ async fn a_policy_applies_to_queues_that_are_created_later() {
         ..QueuePolicy::default()
     };
     in_time(client.admin().set_policy(policy.clone())).await.expect("set");
-    assert_eq!(in_time(client.admin().list_policies()).await, Ok(vec![policy]));
+    let listed = QueuePolicy { overflow: highwater_client::v1::QueueOverflow::RejectNew.into(), ..policy };
+    assert_eq!(in_time(client.admin().list_policies()).await, Ok(vec![listed]));
     assert!(in_time(client.admin().create_queue(NewQueue::new("jobs.eu"))).await.expect("created"));
     let described =
         in_time(client.admin().describe_queue("jobs.eu")).await.expect("described").queue.expect("a queue");

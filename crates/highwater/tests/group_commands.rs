@@ -343,16 +343,16 @@ fn until_end_waits_until_the_whole_group_has_read_the_backlog() {
 }
 
 #[test]
-fn records_deleted_before_the_group_read_them_are_counted() {
+fn a_consumer_fails_if_records_were_deleted_before_the_group_read_them() {
     let (folder, node) = started();
     node.stdout(&["topic", "create", "orders", "--partitions", "2"]);
     produce(&node, 0..20);
     commit(&node, "billing", &[("orders", 0, 3), ("orders", 1, 9)]);
     node.stdout(&["topic", "delete-records", "orders", "--before", "8", "--yes"]);
-    let consumer = Consumer::start(&node, folder.path(), "late", &[]);
-    consumer.wait_until_it_says("5 records were deleted before the group read them");
-    wait_for("the rest is printed", || consumer.printed().len() == 3);
-    assert!(consumer.said().contains("orders-0 from offset 8"), "{}", consumer.said());
+    let mut consumer = Consumer::start(&node, folder.path(), "late", &[]);
+    consumer.wait_until_it_says("group reset billing");
+    assert!(!consumer.process.wait().expect("it ends").success());
+    assert!(consumer.said().contains("orders-0"), "{}", consumer.said());
 }
 
 #[test]

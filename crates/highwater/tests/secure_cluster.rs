@@ -111,7 +111,9 @@ fn a_user_may_do_what_his_rules_allow_on_every_node() {
         stderr(&output).contains("ACCESS_DENIED")
     });
     cluster.admin(&["user", "delete", "billing"]);
-    assert!(!cluster.admin(&["acl", "list"]).contains("billing"));
+    let rules = cluster.admin(&["acl", "list"]);
+    let left: Vec<&str> = rules.lines().filter(|rule| rule.contains("billing")).collect();
+    assert!(matches!(left[..], [rule] if rule.contains("deny")), "{rules}");
     wait_for("the deletion reaches the node", || {
         stderr(&cluster.run(billing, &["topic", "list"])).contains("UNAUTHENTICATED")
     });

@@ -77,9 +77,6 @@ fn a_key_is_erased_from_every_partition_and_transaction_and_a_deleted_topic_is_n
                 .success()
         );
     }
-    assert!(
-        stderr(&node.feed(&["produce", "t", "--tombstones", "--quiet"], b"eve\n")).contains("topic erase t")
-    );
 
     let blocked = node.run(&["topic", "erase", "t", "ada", "alan", "--timeout", "500ms"]);
     assert!(!blocked.status.success() && stderr(&blocked).contains("not erased"), "{}", stderr(&blocked));
@@ -90,7 +87,14 @@ fn a_key_is_erased_from_every_partition_and_transaction_and_a_deleted_topic_is_n
         json(&["transaction", "list"])[0]["transactional_id"].as_str().unwrap(),
     ]);
 
-    let erased = json(&["topic", "erase", "t", "ada", "alan"]);
+    // No reader sees an aborted record, so its key counts as not found. It is erased all the same.
+    let output = node.run(&["topic", "erase", "t", "ada", "alan", "--output", "json"]);
+    assert!(
+        stderr(&output).contains("no committed record of 1 key in t, such as \"alan\""),
+        "{}",
+        stderr(&output)
+    );
+    let erased: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(erased["found_keys"], 1);
     assert_eq!(erased["remaining_copies"][0]["kind"], "deleted_topic");
     assert_eq!(

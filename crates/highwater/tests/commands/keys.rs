@@ -123,10 +123,13 @@ fn erasing_two_of_a_hundred_accounts_leaves_them_in_no_file_and_the_others_whole
             .status
             .success()
     );
-    for found_keys in [2, 0] {
-        let erased = json(&node, &["topic", "erase", "t", "0", "1", "nobody"]);
-        assert_eq!(erased, json!({"name": "t", "keys": 3, "found_keys": found_keys, "remaining_copies": []}));
-    }
+    // A misspelt key fails the command, but the others are erased.
+    let misspelt = node.run(&["topic", "erase", "t", "0", "1", "nobody", "--output", "json"]);
+    assert_eq!(misspelt.status.code(), Some(1));
+    let erased: serde_json::Value = serde_json::from_slice(&misspelt.stdout).unwrap();
+    assert_eq!(erased, json!({"name": "t", "keys": 3, "found_keys": 2, "remaining_copies": []}));
+    let repeated = json(&node, &["topic", "erase", "t", "0", "1"]);
+    assert_eq!(repeated, json!({"name": "t", "keys": 2, "found_keys": 0, "remaining_copies": []}));
     let files = Command::new("grep").args(["-rlaF", "a secret"]).arg(folder.path()).output().unwrap().stdout;
     assert_eq!(String::from_utf8_lossy(&files), "");
     let left = node.stdout(&["consume", "t", "--from", "earliest", "--until-end", "-K", ":"]);

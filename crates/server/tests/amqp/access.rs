@@ -235,7 +235,7 @@ async fn a_consumer_may_reject_messages_without_a_right_to_the_queue_of_dead_let
 #[tokio::test]
 async fn a_queue_sends_its_dead_letters_only_where_its_owner_may_write() {
     let (node, mut admin, mut clerk) = with_clerk().await;
-    for operation in [AccessOperation::Create, AccessOperation::Write] {
+    for operation in [AccessOperation::Create, AccessOperation::Read, AccessOperation::Write] {
         node.allow("clerk", operation, ResourceKind::Topic, "mine").await;
     }
     let text = |(name, value): (&'static str, &'static str)| (name, Value::LongString(value.as_bytes()));

@@ -296,6 +296,7 @@ async fn changed_settings_apply_to_waiting_messages_and_to_connected_consumers()
         name: name.to_owned(),
         dead_letter_queue: Some("failed".to_owned()),
         max_messages: Some(1),
+        overflow: v1::QueueOverflow::DropOldest.into(),
         ..Default::default()
     };
     for name in ["jobs", "emails"] {
@@ -340,8 +341,13 @@ async fn a_limit_that_is_set_together_with_a_dead_letter_queue_loses_no_message(
     }
     for name in &names {
         let (dead_letter_queue, max_messages) = (Some("failed".to_owned()), Some(1));
-        let change =
-            v1::AlterQueueRequest { name: name.clone(), dead_letter_queue, max_messages, ..Default::default() };
+        let change = v1::AlterQueueRequest {
+            name: name.clone(),
+            dead_letter_queue,
+            max_messages,
+            overflow: v1::QueueOverflow::DropOldest.into(),
+            ..Default::default()
+        };
         queues.alter_queue(change).await.expect("changed");
         put(&mut queues, name, &["new"]).await;
     }

@@ -25,7 +25,11 @@ async fn a_message_that_is_held_for_long_frees_the_disk_and_survives_its_leader(
     let client =
         Client::connect(nodes.iter().map(|node| node.node.grpc_address().to_string())).expect("addresses");
     // The queue stays far below its limit, so it must drop nothing.
-    client.admin().create_queue(NewQueue::new("jobs").max_bytes(10_000)).await.expect("created");
+    client
+        .admin()
+        .create_queue(NewQueue::new("jobs").max_bytes(10_000).overflow(v1::QueueOverflow::DropOldest))
+        .await
+        .expect("created");
     let queue = client.queue("jobs");
     soon("the message is stored", queue.put(NewMessage::new("slow").header("to", "ada"))).await.expect("put");
     let held = soon("the message is delivered", queue.get()).await.expect("taken").expect("it is there");
@@ -74,7 +78,11 @@ async fn a_message_with_a_low_priority_waits_through_a_restart_and_then_expires(
 async fn stragglers_count_towards_the_size_limit_of_their_queue_and_finished_messages_do_not() {
     let node = TestNode::start().await;
     let client = connect(&node);
-    let limited = NewQueue::new("jobs").max_priority(1).max_bytes(3000).dead_letter_queue("failed");
+    let limited = NewQueue::new("jobs")
+        .max_priority(1)
+        .max_bytes(3000)
+        .overflow(v1::QueueOverflow::DropOldest)
+        .dead_letter_queue("failed");
     client.admin().create_queue(limited).await.expect("created");
     let (queue, message) = (client.queue("jobs"), |letter: &str| letter.repeat(900));
     soon("the messages are stored", queue.put_all(["a", "b"].map(message))).await.expect("put");
@@ -107,6 +115,10 @@ async fn copies_are_deleted_when_their_messages_are_finished_or_their_queues_del
     let overtaken = |name| overtake(&node, &client, name);
     tokio::join!(overtaken("kept"), overtaken("finished"), overtaken("deleted"));
     soon("it is finished", held.remove(1).finish()).await.expect("stored");
+    // The copies of a queue stay for as long as its deletion can be undone.
+    let set = [("file.delete.delay.ms".to_owned(), "0".to_owned())].into();
+    let alter = v1::AlterTopicConfigsRequest { topic: "deleted".to_owned(), set, ..Default::default() };
+    client.admin().alter_topic_configs(alter).await.expect("altered");
     client.admin().delete_queue("deleted").await.expect("deleted");
     soon("it is returned", held.remove(0).requeue(Duration::ZERO)).await.expect("stored");
     drop(held);

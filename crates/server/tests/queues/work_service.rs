@@ -138,8 +138,12 @@ fn an_expired_lease_counts_toward_the_delivery_limit_and_its_receipt_changes_not
 #[test]
 fn the_length_limit_expiry_and_a_purge_leave_a_leased_message_alone() {
     live(async {
-        let settings =
-            v1::CreateQueueRequest { message_ttl_ms: Some(4_000), max_messages: Some(1), ..Default::default() };
+        let settings = v1::CreateQueueRequest {
+            message_ttl_ms: Some(4_000),
+            max_messages: Some(1),
+            overflow: v1::QueueOverflow::DropOldest.into(),
+            ..Default::default()
+        };
         let (_node, mut queues, mut worker) = start_simulated(settings).await;
         put(&mut queues, QUEUE, &["leased"]).await;
         let message = worker.wait_for_one(0).await;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use highwater_cli::error::CliError;
 use highwater_cli::output::say;
 use highwater_client::{
-    Client, ClientError, GroupConsumerConfig, NewQueue, NewTopic, ProducerConfig, ProducerRecord,
+    Client, ClientError, GroupConsumerConfig, NewQueue, NewTopic, OutOfRange, ProducerConfig, ProducerRecord,
 };
 use highwater_types::random::{Random as _, SystemRandom};
 use serde_json::json;
@@ -103,8 +103,11 @@ async fn sell(client: &Client) -> Result<!, ClientError> {
 }
 
 async fn consume(client: &Client, group: &str, topic: &str, work: Duration) -> Result<!, ClientError> {
-    let config =
-        GroupConsumerConfig { client_id: format!("{group}-1"), ..GroupConsumerConfig::new(group, [topic]) };
+    let config = GroupConsumerConfig {
+        client_id: format!("{group}-1"),
+        out_of_range: OutOfRange::Earliest,
+        ..GroupConsumerConfig::new(group, [topic])
+    };
     let mut consumer = client.group_consumer(config, ())?;
     loop {
         consumer.next().await?;

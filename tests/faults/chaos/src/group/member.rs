@@ -7,7 +7,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_client::{Client, ClientError, CommitMode, GroupBatch, GroupConsumer, GroupConsumerConfig};
+use highwater_client::{
+    Client, ClientError, CommitMode, GroupBatch, GroupConsumer, GroupConsumerConfig, OutOfRange,
+};
 use highwater_crash::TestError;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -133,6 +135,8 @@ impl Member<'_> {
             client_id: self.state.member().to_owned(),
             rebalance_timeout: self.random_duration(REBALANCE_TIMEOUT_MS),
             commit: if commits_by_hand { CommitMode::ByHand } else { CommitMode::OnNext { interval } },
+            // During a fault, retention can overtake the group.
+            out_of_range: OutOfRange::Earliest,
             ..GroupConsumerConfig::new(GROUP, TOPICS.iter().chain([&RECREATED]).map(|topic| topic.name))
         };
         let until = Instant::now() + self.random_duration(MEMBERSHIP_MS);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use highwater_client::{
     self as client, Client, ClientError, CommitMode, GroupBatch, GroupConsumerConfig, OffsetCommit,
-    OffsetCommitter, RebalanceListener, Revocation,
+    OffsetCommitter, OutOfRange, RebalanceListener, Revocation,
 };
 use highwater_types::Offset;
 use tokio::time::{Instant, sleep, timeout};
@@ -115,6 +115,8 @@ async fn one_membership(
         instance_id: chance.one_in(3).then(|| member.split('.').next().unwrap_or_default().to_owned()),
         rebalance_timeout: Duration::from_millis(chance.within(200..4000)),
         commit,
+        // Another client deletes records, whether the group has read them or not.
+        out_of_range: OutOfRange::Earliest,
         ..GroupConsumerConfig::new(CheckedGroup::Consumer.name(), topics)
     };
     let commits_by_hand = commit == CommitMode::ByHand;

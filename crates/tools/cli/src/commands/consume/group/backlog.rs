@@ -82,8 +82,8 @@ impl Backlog {
         }
     }
 
-    /// Stops tracking partitions whose backlog has been committed completely, or whose remaining backlog has
-    /// been deleted.
+    /// Stops tracking partitions whose backlog has been committed completely. Deleted records count only before the
+    /// group's first commit. Afterwards they are a loss, which the consumer must report.
     async fn remove_committed(
         &mut self,
         starts: &BTreeMap<PartitionIndex, Option<Offset>>,
@@ -97,8 +97,8 @@ impl Backlog {
         let committed = self.admin.fetch_offsets(&self.group, &named).await?;
         let log_starts = self.admin.offsets(&self.topic, &partitions, OffsetPlace::Earliest).await?;
         for ((partition, committed), log_start) in partitions.into_iter().zip(committed).zip(log_starts) {
-            let next = committed.offset.or(starts.get(&partition).copied().flatten());
-            if next.max(log_start) >= self.ends.get(&partition).copied() {
+            let next = committed.offset.or(starts.get(&partition).copied().flatten().max(log_start));
+            if next >= self.ends.get(&partition).copied() {
                 self.ends.remove(&partition);
             }
         }

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use highwater_client::v1::OffsetPlace;
-use highwater_client::{Admin, ClientError, RebalanceListener, Revocation, StartPosition, TopicPartition};
-use highwater_types::{Offset, PartitionIndex};
+use highwater_client::{Admin, RebalanceListener, Revocation, StartPosition, TopicPartition};
+use highwater_types::Offset;
 use tokio::time::timeout;
 
 use crate::output::{name_list, say};
@@ -85,10 +84,12 @@ impl RebalanceReporter {
 
     /// Describes the start offset of each partition, grouping partitions with the same offset.
     async fn describe_starts(&self, partitions: &[TopicPartition]) -> String {
-        let fetched = timeout(OFFSETS_TIMEOUT, self.committed_offsets(partitions)).await;
-        let Ok(Ok((offsets, lost))) = fetched else { return listed(&names(partitions)) };
+        let fetched = timeout(OFFSETS_TIMEOUT, self.admin.fetch_offsets(&self.group, partitions)).await;
+        let Ok(Ok(committed)) = fetched else { return listed(&names(partitions)) };
         let mut starts: Vec<(Option<Offset>, Vec<String>)> = Vec::new();
-        for (partition, offset) in partitions.iter().zip(offsets) {
+        for (partition, offset) in
+            partitions.iter().zip(committed.into_iter().map(|committed| committed.offset))
+        {
             match starts.iter_mut().find(|(start, _)| *start == offset) {
                 Some((_, alike)) => alike.push(partition.to_string()),
                 None => starts.push((offset, vec![partition.to_string()])),
@@ -105,34 +106,7 @@ impl RebalanceReporter {
         };
         let runs: Vec<String> = starts.iter().take(NAMED_MAX).map(run).collect();
         let more = if starts.len() > NAMED_MAX { "; and more" } else { "" };
-        let lost = match lost {
-            0 => String::new(),
-            1 => "; 1 record was deleted before the group read it".to_owned(),
-            lost => format!("; {lost} records were deleted before the group read them"),
-        };
-        format!("{}{more}{lost}", runs.join("; "))
-    }
-
-    /// Returns the offset at which the group resumes in each partition, or `None` if no offset is committed.
-    /// Also returns the total number of records that were deleted before the group could read them.
-    async fn committed_offsets(
-        &self,
-        partitions: &[TopicPartition],
-    ) -> Result<(Vec<Option<Offset>>, u64), ClientError> {
-        let committed = self.admin.fetch_offsets(&self.group, partitions).await?;
-        let (mut offsets, mut lost) = (Vec::with_capacity(partitions.len()), 0);
-        let mut committed = committed.into_iter().map(|committed| committed.offset);
-        for run in partitions.chunk_by(|a, b| a.topic == b.topic) {
-            let indexes: Vec<PartitionIndex> = run.iter().map(|partition| partition.partition).collect();
-            let log_starts = self.admin.offsets(&run[0].topic, &indexes, OffsetPlace::Earliest).await?;
-            for (log_start, committed) in log_starts.into_iter().zip(committed.by_ref()) {
-                let gone =
-                    committed.zip(log_start).map_or(0, |(committed, log_start)| log_start.0 - committed.0);
-                lost += u64::try_from(gone).unwrap_or(0);
-                offsets.push(committed.map(|committed| committed.max(log_start.unwrap_or_default())));
-            }
-        }
-        Ok((offsets, lost))
+        format!("{}{more}", runs.join("; "))
     }
 }
 
