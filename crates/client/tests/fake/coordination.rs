@@ -80,7 +80,12 @@ impl Default for Groups {
 
 impl Groups {
     pub(crate) fn now(&self) -> Now {
-        Now { uptime: Uptime(self.origin.elapsed()), wall: TimestampMs(1), latest: TimestampMs(1) }
+        Now {
+            uptime: Uptime(self.origin.elapsed()),
+            wall: TimestampMs(1),
+            latest: TimestampMs(1),
+            trusted: TimestampMs(1),
+        }
     }
 
     /// Replaces the coordinator with one that has a different session timeout.

@@ -14,4 +14,6 @@ pub struct Now {
     pub wall: TimestampMs,
     /// Wall-clock time for new timestamps. It is after `wall` while the nodes' clocks disagree, so nothing expires early.
     pub latest: TimestampMs,
+    /// Wall-clock time by which offsets are deleted. It is before `wall` while the clock may be ahead.
+    pub trusted: TimestampMs,
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_consumer_groups::{Coordinator, GroupRecord, GroupsState, Now, TopicsChange, Uptime, codec};
 use highwater_transactions::{Markers, Output};
-use highwater_types::{Term, mutant};
+use highwater_types::{Term, TimestampMs, mutant};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -408,6 +408,7 @@ impl<R: Replica> LeaderTask<R> {
             uptime: Uptime(self.origin.elapsed()),
             wall: self.parts.clock.now(),
             latest: self.parts.clock.latest(),
+            trusted: self.parts.clock.trusted().unwrap_or(TimestampMs(0)),
         }
     }
 }

@@ -319,7 +319,7 @@ impl QueueUpkeep {
         for record in records {
             let (position, published_at) = (Offset(record.offset.unwrap_or_default()), record.timestamp_ms);
             let message = read_record(record, &self.queue.name);
-            match expires_at(&self.queue, &message.content.properties, published_at) {
+            match expires_at(&**self.broker.clock(), &self.queue, &message.content.properties, published_at) {
                 Some(at) if at <= now => expired = Some(position.next()),
                 at => {
                     self.oldest = Some((position, at));
@@ -366,7 +366,7 @@ impl QueueUpkeep {
         while let Some((record, held)) = withdrawal.next().await? {
             bytes += record.value.as_ref().map_or(0, |body| body.len());
             let message = read_stored(&record, &self.queue.name);
-            let death = death_of_withdrawn(&queue, &record, &message.content.properties, now);
+            let death = death_of_withdrawn(&self.broker, &queue, &record, &message.content.properties, now);
             dead_letters.add(&queue, message, Some(held), death).await?;
             if bytes > IN_FLIGHT_BYTES_MAX {
                 dead_letters.flush().await?;

@@ -32,7 +32,7 @@ pub(crate) fn death_before_delivery(
     let is_too_late = match time_to_live_ms(queue, properties, timestamp_ms(record.timestamp)) {
         // As in RabbitMQ, such a message is valid only for a consumer that receives it at once.
         Some(0) => attempt.has_waited || attempt.returns > 0,
-        _ => has_expired(queue, record, properties, attempt.now),
+        _ => has_expired(broker, queue, record, properties, attempt.now),
     };
     if is_too_late {
         return Some(Death::Expired);
@@ -52,14 +52,21 @@ pub(crate) fn death_by_group_limit(returns: u32, deliveries_max: Option<u32>) ->
 
 /// Returns why the coordinator has withdrawn a message. It withdraws only expired messages, and those above a limit.
 pub(crate) fn death_of_withdrawn(
+    broker: &Broker,
     queue: &Queue,
     record: &Record,
     properties: &Properties,
     now: TimestampMs,
 ) -> Death {
-    if has_expired(queue, record, properties, now) { Death::Expired } else { Death::MaxLength }
+    if has_expired(broker, queue, record, properties, now) { Death::Expired } else { Death::MaxLength }
 }
 
-fn has_expired(queue: &Queue, record: &Record, properties: &Properties, now: TimestampMs) -> bool {
-    expires_at(queue, properties, timestamp_ms(record.timestamp)).is_some_and(|at| at <= now)
+fn has_expired(
+    broker: &Broker,
+    queue: &Queue,
+    record: &Record,
+    properties: &Properties,
+    now: TimestampMs,
+) -> bool {
+    expires_at(&**broker.clock(), queue, properties, timestamp_ms(record.timestamp)).is_some_and(|at| at <= now)
 }

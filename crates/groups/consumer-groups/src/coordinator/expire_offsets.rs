@@ -69,6 +69,6 @@ impl DecisionBuilder<'_> {
     }
 
     fn is_past_retention(&self, since: TimestampMs) -> bool {
-        since <= self.now.wall.before(self.coordinator.config.offsets_retention)
+        since <= self.now.trusted.before(self.coordinator.config.offsets_retention)
     }
 }

@@ -420,7 +420,12 @@ impl World {
     /// Returns the current time. The wall clock is frozen, so that the search does not distinguish states by
     /// their wall-clock time.
     fn time(&self) -> Now {
-        Now { uptime: Uptime(Duration::from_secs(self.now)), wall: TimestampMs(0), latest: TimestampMs(0) }
+        Now {
+            uptime: Uptime(Duration::from_secs(self.now)),
+            wall: TimestampMs(0),
+            latest: TimestampMs(0),
+            trusted: TimestampMs(0),
+        }
     }
 }
 

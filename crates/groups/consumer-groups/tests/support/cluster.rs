@@ -29,7 +29,7 @@ impl Cluster {
 
     pub(crate) fn now(&self) -> Now {
         let wall = TimestampMs(EPOCH_MS + self.uptime.as_millis() as i64 + self.skew_ms);
-        Now { uptime: Uptime(self.uptime), wall, latest: wall }
+        Now { uptime: Uptime(self.uptime), wall, latest: wall, trusted: wall }
     }
 
     /// Applies the decision's records to the replica.
