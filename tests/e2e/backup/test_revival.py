@@ -23,10 +23,13 @@ def test_a_deleted_user_stays_deleted_unless_the_operator_asks_for_it(directory,
     nodes.run("cluster set backup.enable=true")
     for user in "ada", "mallory":
         nodes.run(f"user create {user} --read orders")
+    nodes.run("cluster set super.users=User:eve")
     nodes.run("backup create")
     point = nodes.json("backup list")[-1]
     nodes.run("user delete mallory")
     wait_for("the deletion has caused a point", lambda: nodes.json("backup list")[-1] != point)
+    nodes.run("cluster set --reset super.users")
+    nodes.run("backup create")
     for flags, has_mallory in ("", False), (" --old-access", True):
         nodes.destroy()
         nodes.start()
@@ -34,3 +37,4 @@ def test_a_deleted_user_stays_deleted_unless_the_operator_asks_for_it(directory,
         assert restored.returncode == 0 and ("stay withdrawn" in restored.stderr) != has_mallory, restored.stderr
         access = nodes.run("user list") + nodes.run("acl list")
         assert "ada" in access and ("mallory" in access) == has_mallory
+        assert ("User:eve" in nodes.run("cluster settings")) == has_mallory

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use highwater_routing::{HostChange, VirtualHosts};
-use highwater_types::dynamic_settings::CLUSTER_NAME;
+use highwater_types::dynamic_settings::{CLUSTER_NAME, IDENTITY_SETTINGS};
 use highwater_types::topic_config::{ConfigOverrides, Setting};
 use highwater_types::{NodeId, RestorePointId, TimestampMs};
 
@@ -21,12 +21,33 @@ const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 const RETENTION_SETTINGS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
 
 impl MetadataImage {
-    /// Returns a saved image without the access that its cluster has withdrawn by a `later` one.
+    /// Returns a saved image without the access that its cluster has withdrawn by a `later` one. The settings
+    /// that decide who a client is are the later ones, because any change of them can withdraw access.
     #[must_use]
     pub fn with_access_limited_by(&self, later: &Self) -> Self {
         let mut limited = self.clone();
-        limited.evolve(vec![Effect::Access(Arc::new(self.access().limited_by(later.access())))]);
+        let mut values = self.settings().get(&SettingsScope::Cluster).clone();
+        values.retain(|name, _| !IDENTITY_SETTINGS.contains(&name.as_str()));
+        values.extend(later.identity_settings().map(|(name, value)| (name.clone(), value.clone())));
+        let mut settings = SettingsRecords::clone(self.settings());
+        settings.set(SettingsScope::Cluster, values);
+        limited.evolve(vec![
+            Effect::Access(Arc::new(self.access().limited_by(later.access()))),
+            Effect::Settings(Arc::new(settings)),
+        ]);
         limited
+    }
+
+    /// Returns whether [`Self::with_access_limited_by`] changes anything.
+    pub fn loses_access_by(&self, later: &Self) -> bool {
+        let is_limited = || self.access().limited_by(later.access()) != **self.access();
+        self.identity_settings().ne(later.identity_settings())
+            || (self.access() != later.access() && is_limited())
+    }
+
+    fn identity_settings(&self) -> impl Iterator<Item = (&String, &String)> {
+        let values = self.settings().get(&SettingsScope::Cluster);
+        IDENTITY_SETTINGS.into_iter().filter_map(|name| values.get_key_value(name))
     }
 }
 

@@ -103,11 +103,9 @@ impl Backups {
             let cluster_name = self.name_of(id.cluster).await?;
             let Chosen { point, saved, last_consistent } = self.download_chosen(id).await?;
             let later = self.metadata_after(id).await?;
-            let limited =
-                later.as_ref().filter(|_| !has_old_access).map(|later| saved.with_access_limited_by(later));
-            let has_withdrawn_access =
-                limited.as_ref().is_some_and(|limited| limited.access() != saved.access());
-            let saved = limited.unwrap_or(saved);
+            let limit = later.as_ref().filter(|later| !has_old_access && saved.loses_access_by(later));
+            let has_withdrawn_access = limit.is_some();
+            let saved = limit.map(|later| saved.with_access_limited_by(later)).unwrap_or(saved);
             if begun != Some(id) {
                 if let Some(later) = later.as_ref().filter(|_| !allows_erased_keys) {
                     check_erasures(&saved, saved.topics().map(Arc::as_ref), &[later])?;

@@ -119,12 +119,11 @@ impl Backups {
 
     pub(crate) async fn take_points(&self, every: Duration) {
         let mut draft: Option<Draft> = None;
-        let mut known_access = Arc::clone(self.cluster.image().access());
+        let mut known = self.cluster.image();
         loop {
             let image = self.cluster.image();
-            let before = std::mem::replace(&mut known_access, Arc::clone(image.access()));
-            let is_withdrawn = || before != known_access && before.limited_by(&known_access) != *before;
-            if image.settings().is_backup_enabled() && self.leads_metadata() && is_withdrawn() {
+            let before = std::mem::replace(&mut known, Arc::clone(&image));
+            if image.settings().is_backup_enabled() && self.leads_metadata() && before.loses_access_by(&image) {
                 self.want_point(PointRequest { since: None, kind: PointKind::Incremental });
             }
             let left = self.time_to_next_point();
