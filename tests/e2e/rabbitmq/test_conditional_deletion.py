@@ -3,6 +3,7 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from pika.exceptions import ChannelClosedByBroker, NackError, UnroutableError
 
 from rabbitmq.brokers import confirming, connection
@@ -32,3 +33,15 @@ def test_either_the_publisher_or_the_deletion_is_refused(broker, host):
                 confirmed.result()
             else:
                 assert not confirmed.result(), queue
+
+
+def test_a_queue_is_empty_only_once_its_last_message_is_acknowledged(broker, host):
+    with connection(broker, host) as worker, connection(broker, host) as janitor:
+        channel = confirming(worker)
+        channel.queue_declare("jobs", durable=True)
+        channel.basic_publish("", "jobs", "job")
+        held, _, _ = channel.basic_get("jobs")
+        with pytest.raises(ChannelClosedByBroker, match="not empty"):
+            janitor.channel().queue_delete("jobs", if_empty=True)
+        channel.basic_ack(held.delivery_tag)
+        channel.queue_delete("jobs", if_empty=True)

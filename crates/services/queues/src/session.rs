@@ -4,6 +4,7 @@ use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::{Broker, BrokerError, QueueError, QueueOnTopic, ReplyMailbox};
@@ -12,6 +13,7 @@ use highwater_gateway::access::Rights;
 use highwater_gateway::{Action, Session, to};
 use highwater_routing::{ConnectionId, HostId, HostName, Queue, RoutingError};
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 use tokio_util::task::TaskTracker;
 
 use crate::calls::broker_error;
@@ -20,6 +22,9 @@ use crate::{Message, QueueEngine, QueueTopic};
 
 /// A declaration cancels an announced deletion, although it is no obstacle. A queue that is declared each time is in use.
 const DELETION_ATTEMPTS: u32 = 5;
+/// An acknowledgement has no reply, so a client can ask for a deletion before its last one is stored.
+const SETTLING_TIME: Duration = Duration::from_secs(1);
+const SETTLING_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Acts on queues with the rights of one client. Clones are cheap.
 #[derive(Clone)]
@@ -278,10 +283,14 @@ impl QueueSession {
     ) -> Result<ControlFlow<&'static str, u64>, BrokerError> {
         // Before the count, because a delayed message can arrive in between.
         let has_delayed = self.broker.queues().has_delayed(&queue.found.queue);
-        let backlog = self.count_with_all_consumers(queue).await?;
+        let (mut backlog, began) = (self.count_with_all_consumers(queue).await?, Instant::now());
+        while if_empty && backlog.waiting == 0 && backlog.held > 0 && began.elapsed() < SETTLING_TIME {
+            sleep(SETTLING_INTERVAL).await;
+            backlog = self.count_with_all_consumers(queue).await?;
+        }
         Ok(if if_unused && (backlog.consumers > 0 || has_delayed) {
             ControlFlow::Break("in use")
-        } else if if_empty && (backlog.waiting > 0 || backlog.blocked > 0 || has_delayed) {
+        } else if if_empty && (backlog.waiting + backlog.held + backlog.blocked > 0 || has_delayed) {
             ControlFlow::Break("not empty")
         } else {
             ControlFlow::Continue(backlog.waiting)
