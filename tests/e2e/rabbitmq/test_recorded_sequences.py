@@ -7,12 +7,19 @@ import pytest
 from differential import recording, refusals
 from differential.broker import Broker
 from differential.comparison import Comparison, Verdict
+from differential.documented import documented
 from differential.pace import Overrun
 from differential.player import play
 from harness import skipped
 
 # Some steps have no reply to wait for. A stall changes their order in one play, and a bug shows at every pace.
 SLOWNESSES = [1, 2, 4]
+# The recordings in which RabbitMQ loses a confirmed message.
+DIFFERENT = {"seed-7.txt": "a rejected message waits for a missing dead-letter queue"}
+
+
+def is_expected(file, found):
+    return documented(found) == DIFFERENT[file.name] if file.name in DIFFERENT else found.verdict == Verdict.SAME
 
 
 def compare(node, file):
@@ -22,7 +29,7 @@ def compare(node, file):
         found = None
         with suppress(Overrun):
             found = Comparison(steps, expected, play(node, steps, slowness))
-            if found.verdict == Verdict.SAME:
+            if is_expected(file, found):
                 break
     return found
 
@@ -35,7 +42,7 @@ def test_the_same_messages_survive_as_in_rabbitmq(broker, record_property):
         for file, found in zip(files, pool.map(lambda file: compare(node, file), files)):
             if not found:
                 record_property("skipped", skipped(file.name, "the machine is too slow for its time limits"))
-            elif found.verdict != Verdict.SAME:
+            elif not is_expected(file, found):
                 differences.append(f"{file.name}: {found.verdict}\n{found}")
     assert not differences, "\n".join(differences)
 

@@ -19,11 +19,18 @@ def documented(found: Comparison) -> str | None:
         return "the maximum length is exact"
     if verdict == Verdict.KEPT and all(_is_unwanted_dead_letter(found, message) for message in found.messages(verdict)):
         return "dead letters are never rejected"
+    if verdict == Verdict.KEPT and _rejects_into_missing_queue(steps):
+        return "a rejected message waits for a missing dead-letter queue"
     if _has_limit(steps) and "reject-publish-dlx" in values(steps, "overflow") and _is_quorum(steps, steps[-1].name):
         return "a quorum queue accepts reject-publish-dlx"
     if verdict == Verdict.ANSWER and not refuses_others and _has_returns(steps) and _is_quorum(steps, steps[-1].name):
         return "a returned message keeps its position" if _delivers_as_many(found) else None
     return None
+
+
+def _rejects_into_missing_queue(steps: list[Step]) -> bool:
+    is_missing = any(not _declarations(steps, str(name)) for name in values(steps, "dead-letter-routing-key"))
+    return is_missing and any(step.verb in (Verb.REJECT, Verb.REQUEUE, Verb.CLOSE) for step in steps)
 
 
 def _has_returns(steps: list[Step]) -> bool:

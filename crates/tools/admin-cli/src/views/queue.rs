@@ -197,6 +197,9 @@ impl QueueSummaryView {
     fn dead_letters(&self) -> String {
         match (&self.dead_letter_exchange, self.dead_letter_queues.as_slice()) {
             (None, _) => "deleted".to_owned(),
+            (Some(exchange), []) if exchange.is_empty() => {
+                "for a queue that is missing, or that you may not see; rejected ones wait for it".to_owned()
+            }
             (Some(exchange), []) => {
                 format!("deleted, unless exchange '{exchange}' leads to a queue that you may not see")
             }
