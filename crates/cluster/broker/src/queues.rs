@@ -203,9 +203,7 @@ impl Queues {
         let (image, properties) = (self.cluster.image(), &queue.properties);
         let is_lasting =
             properties.is_durable && !properties.is_auto_delete && properties.exclusive_to.is_none();
-        let takes_topic =
-            queue.owns_topic && image.topic(queue.topic).is_some_and(|topic| !topic.is_protected());
-        if !(is_lasting && takes_topic && image.has_level(FeatureLevel::CAREFUL_QUEUE_DELETIONS)) {
+        if !(is_lasting && queue.owns_topic && image.has_level(FeatureLevel::CAREFUL_QUEUE_DELETIONS)) {
             return self.delete_queue(queue).await;
         }
         self.cluster

@@ -41,6 +41,27 @@ fn on_a_terminal_queue_delete_asks_and_the_queue_can_be_brought_back() {
 }
 
 #[test]
+fn a_protected_queue_stays_and_on_a_terminal_a_limit_asks_if_it_deletes_messages() {
+    require!(installed("script", "bsdutils"));
+    let (_folder, node) = started();
+    node.stdout(&["queue", "create", "jobs"]);
+    node.stdout(&["queue", "put", "jobs", "one", "two"]);
+    for limit in ["--message-ttl 1ms", "--max-messages 1 --overflow drop-oldest"] {
+        let declined = on_terminal(&node, &format!("queue alter jobs {limit}"), b"n\n");
+        assert!(declined.contains("deletes the messages of jobs"), "{limit}: {declined}");
+    }
+    for limit in ["--message-ttl 1d", "--max-messages 1"] {
+        assert!(
+            on_terminal(&node, &format!("queue alter jobs {limit}"), b"n\n").contains("changed queue"),
+            "{limit}"
+        );
+    }
+    node.stdout(&["topic", "alter", "jobs", "--set", "deletion.protection=true"]);
+    assert!(stderr(&node.run(&["queue", "delete", "jobs"])).contains("protected from deletion"));
+    assert_eq!(node.stdout(&["queue", "take", "jobs", "--until-empty"]), "one\ntwo\n");
+}
+
+#[test]
 fn on_a_terminal_a_shorter_retention_asks_if_it_deletes_records() {
     require!(installed("script", "bsdutils"));
     let (_folder, node) = started();
@@ -49,6 +70,7 @@ fn on_a_terminal_a_shorter_retention_asks_if_it_deletes_records() {
     for command in [
         "topic alter t --set retention.ms=1",
         "topic alter t --set retention.bytes=1",
+        "topic alter t --set cleanup.policy=compact",
         "cluster set retention.ms=1",
     ] {
         let declined = on_terminal(&node, command, b"n\n");

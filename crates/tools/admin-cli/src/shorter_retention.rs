@@ -82,6 +82,10 @@ fn retention_settings(topic: &TopicDescription) -> ConfigOverrides {
     settings.map(|entry| (entry.name.clone(), entry.value.clone())).collect()
 }
 
+fn compacts(settings: &ConfigOverrides) -> bool {
+    settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+}
+
 /// Returns the limits in time and in bytes. Returns `None` for an invalid value, which the cluster explains.
 fn limits(mut settings: ConfigOverrides) -> Option<[u64; 2]> {
     settings.retain(|name, _| SETTINGS.contains(&name.as_str()));
@@ -92,8 +96,16 @@ fn limits(mut settings: ConfigOverrides) -> Option<[u64; 2]> {
 
 /// Says which records the new settings delete at once. A partition that does not answer may have such records.
 async fn loss(admin: &Admin, topic: &TopicDescription, after: ConfigOverrides) -> Option<String> {
+    let begins_to_compact = compacts(&after) && !compacts(&retention_settings(topic));
     let ([old_ms, old_bytes], [new_ms, new_bytes]) = (limits(retention_settings(topic))?, limits(after)?);
     let name = escaped(&topic.name);
+    let has_records = topic
+        .partitions
+        .iter()
+        .any(|it| it.offsets.is_none_or(|log| log.high_watermark > log.log_start_offset));
+    if begins_to_compact && has_records {
+        return Some(format!("  the records of {name} that are not the latest of their key"));
+    }
     if new_ms < old_ms {
         let oldest_kept = TimestampMs(SystemClock.now().0.saturating_sub_unsigned(new_ms).max(0));
         let indexes: Vec<_> =

@@ -7,11 +7,13 @@ use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{escaped, print_json, print_text};
-use highwater_client::{Client, QueueChange};
+use highwater_client::{Client, QueueChange, v1};
 use highwater_types::time_text::parse_duration;
+use highwater_types::{Clock as _, SystemClock};
 use serde_json::json;
 
 use super::limits::{Overflow, parse_size};
+use crate::confirm::{confirm, is_typed};
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
@@ -44,6 +46,32 @@ pub(crate) struct AlterArgs {
     /// What happens when the queue exceeds its maximum length
     #[arg(long, group = "change", value_enum)]
     overflow: Option<Overflow>,
+    /// Do not ask for confirmation if a lower limit deletes waiting messages
+    #[arg(long)]
+    yes: bool,
+}
+
+impl AlterArgs {
+    /// Returns which of a queue's waiting messages the change deletes at once.
+    fn loss(&self, queue: &v1::Queue) -> Option<&'static str> {
+        let has_dead_letters = queue.dead_letter_exchange.is_some() && !self.no_dead_letter_queue;
+        if queue.waiting == 0 || has_dead_letters || self.dead_letter_queue.is_some() {
+            return None;
+        }
+        let is_outlived = |ttl| queue.oldest_ms.is_none_or(|oldest| oldest <= SystemClock.now().before(ttl).0);
+        if self.message_ttl.and_then(|ttl| ttl.0).is_some_and(is_outlived) {
+            return Some("are older than the new time to live");
+        }
+        let had_limit = queue.max_messages.or(queue.max_bytes).is_some();
+        let overflow = self.overflow.map(v1::QueueOverflow::from).or(had_limit.then(|| queue.overflow()));
+        let is_too_long =
+            self.max_messages.map_or(queue.max_messages, |max| max.0).is_some_and(|max| max < queue.waiting);
+        // The size of the waiting messages is not known here.
+        let may_be_too_large =
+            self.max_bytes.and_then(|max| max.0).is_some_and(|max| queue.max_bytes.is_none_or(|old| max < old));
+        (overflow == Some(v1::QueueOverflow::DropOldest) && (is_too_long || may_be_too_large))
+            .then_some("exceed the new maximum length")
+    }
 }
 
 /// A new limit. `None` removes the limit.
@@ -61,6 +89,17 @@ fn or_none<T: 'static, E: 'static>(
 }
 
 pub(super) async fn run(args: AlterArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+    // If the queue cannot be described, its change reports why.
+    if is_typed()
+        && !args.yes
+        && let Ok(described) = client.admin().describe_queue(&args.queue).await
+        && let Some(loss) = described.queue.and_then(|queue| args.loss(&queue))
+    {
+        confirm(
+            &format!("This permanently deletes the messages of {} that {loss}.", escaped(&args.queue)),
+            false,
+        )?;
+    }
     let mut change = QueueChange::new(&args.queue);
     if args.dead_letter_queue.is_some() || args.no_dead_letter_queue {
         change = change.dead_letter_queue(args.dead_letter_queue.as_deref());
