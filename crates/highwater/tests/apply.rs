@@ -70,6 +70,7 @@ fn a_file_from_windows_and_an_export_both_equal_the_applied_file() {
         !exported.contains("secret") && !exported.contains("topics.mail") && !exported.contains('\u{1b}'),
         "{exported}"
     );
+    assert!(!exported.contains("replicas"), "the factor grows with the cluster: {exported}");
     file(folder.path(), &exported);
     assert_eq!(diff(&node, &path), (0, String::new()));
     let (_other_folder, other) = started();

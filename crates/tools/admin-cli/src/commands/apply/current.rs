@@ -14,6 +14,8 @@ use super::objects::{Limits, Objects, Rule, may_take_dead_letters};
 #[derive(Default)]
 pub(super) struct Current {
     pub(super) topics: BTreeMap<String, TopicDescription>,
+    /// Whether a default replication factor is still going to grow. Only known for an export.
+    pub(super) has_few_nodes: bool,
     /// Those of the virtual host `/`.
     pub(super) queues: BTreeMap<String, Queue>,
     /// The topics that were created for the queues of any host, each with the name of its queue.
@@ -67,6 +69,7 @@ impl Current {
         let (mut current, admin) = (Self::default(), client.admin());
         current.read_queues(&admin).await?;
         current.keep_complete_queues();
+        current.has_few_nodes = admin.describe_cluster().await?.nodes.len() < 3;
         let queue_topics = std::mem::take(&mut current.queue_topics);
         current.read_topics(&admin, |name| !queue_topics.contains_key(name)).await?;
         current.read_access(&admin).await?;

@@ -16,12 +16,13 @@ pub(super) fn text(current: &Current) -> String {
         let config = config
             .iter()
             .map(|(name, text)| format!("config.{} = {}\n", key(name), value(&config_text(name, text))));
-        let (partitions, replicas) = (topic.partitions.len(), topic.replication_factor);
-        section(
-            "topics",
-            name,
-            format!("partitions = {partitions}\nreplicas = {replicas}\n{}", config.collect::<String>()),
-        );
+        let partitions = topic.partitions.len();
+        // The file must still fit when the cluster has grown.
+        let replicas = match current.has_few_nodes {
+            true => String::new(),
+            false => format!("replicas = {}\n", topic.replication_factor),
+        };
+        section("topics", name, format!("partitions = {partitions}\n{replicas}{}", config.collect::<String>()));
     }
     for (name, queue) in &current.queues {
         let set = queue_settings(&queue.own)
