@@ -22,15 +22,18 @@ pub struct RetryNotice {
 
 impl RetryNotice {
     /// Awaits `next` while reporting persistent errors. Cancel-safe if `next` is cancel-safe.
-    pub async fn poll<R, T>(
+    pub async fn poll<R, T, E>(
         &mut self,
         reader: &mut R,
-        mut next: impl AsyncFnMut(&mut R) -> T,
+        mut next: impl AsyncFnMut(&mut R) -> Result<T, E>,
         last_error: impl Fn(&R) -> Option<ClientError>,
-    ) -> T {
+    ) -> Result<T, E> {
         loop {
             let given = timeout(POLL_INTERVAL, next(reader)).await;
-            self.report(last_error(reader));
+            // A final failure speaks for itself, and is not "working again".
+            if !matches!(given, Ok(Err(_))) {
+                self.report(last_error(reader));
+            }
             if let Ok(given) = given {
                 return given;
             }
