@@ -7,6 +7,7 @@ use highwater_client::v1;
 use serde::Serialize;
 
 use super::document::Place;
+use super::objects::Topic;
 
 #[derive(Serialize)]
 pub(super) struct Change {
@@ -38,17 +39,17 @@ pub(super) struct Difference {
     new: Option<String>,
 }
 
-/// One call.
+/// One call. It is kept small, because a plan can have one for each of 200,000 topics.
 pub(super) enum Step {
-    CreateTopic(v1::CreateTopicRequest),
-    AlterTopic(v1::AlterTopicConfigsRequest),
+    CreateTopic(Topic),
+    AlterTopic(Box<v1::AlterTopicConfigsRequest>),
     AddPartitions(v1::AddPartitionsRequest),
     /// A queue comes in a later round than the one that gets its dead letters.
     CreateQueue {
-        request: v1::CreateQueueRequest,
+        request: Box<v1::CreateQueueRequest>,
         round: usize,
     },
-    AlterQueue(v1::AlterQueueRequest),
+    AlterQueue(Box<v1::AlterQueueRequest>),
     ChangeRules {
         add: Vec<v1::AccessRule>,
         remove: Vec<v1::AccessRule>,

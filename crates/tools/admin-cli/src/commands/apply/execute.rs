@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::{StreamExt as _, stream};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use highwater_cli::error::CliError;
 use highwater_client::{Admin, Client, ClientError, v1};
 use highwater_types::ErrorCode;
@@ -37,8 +38,13 @@ pub(super) async fn run(changes: &[Change], client: &Client) -> Result<(), CliEr
             change_rules(&steps, &admin).await.map_err(|cause| failed("the access rules".to_owned(), cause))?;
             continue;
         }
-        let calls: Vec<_> = steps.into_iter().map(|(change, step)| call_for(change, step, &admin)).collect();
-        let mut calls = stream::iter(calls).buffer_unordered(CALLS_AT_ONCE);
+        let mut calls = FuturesUnordered::new();
+        for (change, step) in steps {
+            if calls.len() == CALLS_AT_ONCE {
+                calls.next().await.transpose()?;
+            }
+            calls.push(call_for(change, step, &admin));
+        }
         while calls.next().await.transpose()?.is_some() {}
     }
     Ok(())
@@ -76,11 +82,11 @@ async fn call_for(
     admin: &Admin,
 ) -> Result<(), CliError> {
     let called = match step {
-        Step::CreateTopic(request) => admin.create_topic(request.clone()).await.map(drop),
-        Step::AlterTopic(request) => admin.alter_topic_configs(request.clone()).await.map(drop),
+        Step::CreateTopic(topic) => admin.create_topic(topic.request(name)).await.map(drop),
+        Step::AlterTopic(request) => admin.alter_topic_configs(*request.clone()).await.map(drop),
         Step::AddPartitions(request) => admin.add_partitions(request.clone()).await.map(drop),
-        Step::CreateQueue { request, .. } => admin.create_queue(request.clone()).await.map(drop),
-        Step::AlterQueue(request) => admin.alter_queue(request.clone()).await,
+        Step::CreateQueue { request, .. } => admin.create_queue(*request.clone()).await.map(drop),
+        Step::AlterQueue(request) => admin.alter_queue(*request.clone()).await,
         Step::ChangeRules { .. } => unreachable!("all rules change together"),
         Step::SetQuota(quota) => set_quota(admin, quota.clone()).await,
         Step::SetPassword(password) => admin.set_user(name, password).await,

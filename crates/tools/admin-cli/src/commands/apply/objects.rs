@@ -1,8 +1,11 @@
 //! The objects that files can describe, in a form in which equal ones compare as equal.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use highwater_client::v1::{AccessOperation, AccessRule, CreateQueueRequest, QueueOverflow, ResourceKind};
+use highwater_client::v1::{
+    AccessOperation, AccessRule, CreateQueueRequest, CreateTopicRequest, QueueOverflow, ResourceKind,
+};
 use highwater_types::ConfigOverrides;
 use highwater_types::limits::ROUTING_NAME_BYTES_MAX;
 
@@ -41,11 +44,28 @@ pub(super) struct Listed<T> {
 }
 
 /// A missing number means the cluster's default for a new topic, and no change for an existing one.
+#[derive(Clone)]
 pub(super) struct Topic {
     pub(super) partitions: Option<u32>,
     pub(super) replicas: Option<u32>,
-    /// With canonical values.
-    pub(super) config: ConfigOverrides,
+    /// With canonical values. A map would take half a kilobyte for each topic.
+    pub(super) config: Arc<[(String, String)]>,
+}
+
+impl Topic {
+    pub(super) fn overrides(&self) -> ConfigOverrides {
+        self.config.iter().cloned().collect()
+    }
+
+    pub(super) fn request(&self, name: &str) -> CreateTopicRequest {
+        CreateTopicRequest {
+            name: name.to_owned(),
+            partitions: self.partitions.unwrap_or(0),
+            replication_factor: self.replicas.unwrap_or(0),
+            configs: self.config.iter().cloned().collect(),
+            validate_only: false,
+        }
+    }
 }
 
 #[derive(Default)]

@@ -4,7 +4,8 @@ mod queues;
 mod topics;
 mod users;
 
-use futures_util::{StreamExt as _, stream};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use highwater_cli::error::CliError;
 use highwater_client::v1::{AddPartitionsRequest, AlterTopicConfigsRequest, CreateTopicRequest};
 use highwater_client::{Admin, Client, ClientError, ErrorCode};
@@ -80,11 +81,16 @@ impl Plan {
 
     /// Lets the cluster check the calls that it can try without a change.
     async fn validate(&mut self, scope: Scope, admin: &Admin) -> Result<(), ClientError> {
-        let tries = self.changes.iter().flat_map(|change| change.steps.iter().map(move |step| (change, step)));
-        let tries: Vec<_> =
-            tries.map(|(change, step)| async move { (change, try_out(step, scope, admin).await) }).collect();
-        let mut tries = stream::iter(tries).buffer_unordered(CALLS_AT_ONCE);
-        while let Some((Change { kind, name, place, .. }, tried)) = tries.next().await {
+        let (mut tries, changes) = (FuturesUnordered::new(), &self.changes);
+        let steps: Vec<_> =
+            changes.iter().flat_map(|change| change.steps.iter().map(move |step| (change, step))).collect();
+        let mut steps = steps.into_iter();
+        loop {
+            // A call takes kilobytes, so it is created only when it is due.
+            for (change, step) in steps.by_ref().take(CALLS_AT_ONCE - tries.len()) {
+                tries.push(async move { (change, try_out(&change.name, step, scope, admin).await) });
+            }
+            let Some((Change { kind, name, place, .. }, tried)) = tries.next().await else { return Ok(()) };
             match tried {
                 Err(error) if scope.does_without(&error) => {}
                 Err(error @ ClientError::Api(_)) if !error.is_retriable() => {
@@ -95,23 +101,22 @@ impl Plan {
                 tried => tried?,
             }
         }
-        Ok(())
     }
 }
 
-async fn try_out(step: &Step, scope: Scope, admin: &Admin) -> Result<(), ClientError> {
+async fn try_out(name: &str, step: &Step, scope: Scope, admin: &Admin) -> Result<(), ClientError> {
     let validate_only = true;
     match step {
         // Another starting node may just have created it.
-        Step::CreateTopic(request) if scope == Scope::Missing => admin
-            .create_topic_if_missing(CreateTopicRequest { validate_only, ..request.clone() })
+        Step::CreateTopic(topic) if scope == Scope::Missing => admin
+            .create_topic_if_missing(CreateTopicRequest { validate_only, ..topic.request(name) })
             .await
             .map(drop),
-        Step::CreateTopic(request) => {
-            admin.create_topic(CreateTopicRequest { validate_only, ..request.clone() }).await.map(drop)
+        Step::CreateTopic(topic) => {
+            admin.create_topic(CreateTopicRequest { validate_only, ..topic.request(name) }).await.map(drop)
         }
         Step::AlterTopic(request) => admin
-            .alter_topic_configs(AlterTopicConfigsRequest { validate_only, ..request.clone() })
+            .alter_topic_configs(AlterTopicConfigsRequest { validate_only, ..*request.clone() })
             .await
             .map(drop),
         Step::AddPartitions(request) => {

@@ -148,7 +148,7 @@ fn topic(field: Field<'_>) -> Topic {
     Topic {
         partitions: partitions.and_then(|field| number(field, 1, PARTITIONS_PER_TOPIC_MAX)),
         replicas: replicas.and_then(|field| number(field, 1, u16::MAX.into())),
-        config,
+        config: config.into_iter().collect(),
     }
 }
 

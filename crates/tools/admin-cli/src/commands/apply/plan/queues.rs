@@ -112,13 +112,13 @@ fn create_in_rounds(mut new: BTreeMap<&str, (Change, &CreateQueueRequest)>, plan
             let mut request = wanted.clone();
             if is_cycle {
                 let dead_letter_queue = Some(std::mem::take(&mut request.dead_letter_queue));
-                change.steps.push(Step::AlterQueue(AlterQueueRequest {
+                change.steps.push(Step::AlterQueue(Box::new(AlterQueueRequest {
                     name: name.to_owned(),
                     dead_letter_queue,
                     ..Default::default()
-                }));
+                })));
             }
-            change.steps.push(Step::CreateQueue { request, round });
+            change.steps.push(Step::CreateQueue { request: Box::new(request), round });
             plan.changes.push(change);
         }
     }
@@ -165,7 +165,7 @@ fn alter(change: &mut Change, old: &CreateQueueRequest, new: &CreateQueueRequest
         (QueueLimit::Messages, new.max_messages.is_none()),
         (QueueLimit::Bytes, new.max_bytes.is_none()),
     ];
-    change.steps.push(Step::AlterQueue(AlterQueueRequest {
+    change.steps.push(Step::AlterQueue(Box::new(AlterQueueRequest {
         name: new.name.clone(),
         // An exchange for dead letters looks like no target here, and must stay.
         dead_letter_queue: has_other_target.then(|| new.dead_letter_queue.clone()),
@@ -180,5 +180,5 @@ fn alter(change: &mut Change, old: &CreateQueueRequest, new: &CreateQueueRequest
             .map(|(limit, _)| limit.into())
             .collect(),
         virtual_host: String::new(),
-    }));
+    })));
 }

@@ -56,14 +56,14 @@ pub(super) async fn plan(
             }
             (Some(topic), Some(wanted)) => {
                 let (mut change, own) = (change(Action::Alter), overrides(&topic.configs, ConfigSource::Topic));
-                if is_keyed(&own) != is_keyed(&wanted.config) {
+                if is_keyed(&own) != is_keyed(&wanted.overrides()) {
                     let state = if is_keyed(&own) { "keyed" } else { "not keyed" };
                     let advice = "correct config.keyed, or create another topic";
                     plan.refuse(place, format!("topic {name} is {state}, and that cannot change; {advice}"));
                     continue;
                 }
                 resize(&mut change, topic, is_keyed(&own), wanted, plan);
-                let config = as_if_created(&wanted.config, &own);
+                let config = as_if_created(&wanted.overrides(), &own);
                 if own != config {
                     if defaults.is_none() {
                         defaults = Some(cluster_defaults(scope, admin).await?);
@@ -98,16 +98,11 @@ fn create(mut change: Change, wanted: &Topic) -> Change {
     crate::commands::topic::warn_of_two_replicas(&change.name, wanted.replicas.unwrap_or(0));
     change.compare("partitions", None, wanted.partitions.map(|count| count.to_string()));
     change.compare("replicas", None, wanted.replicas.map(|count| count.to_string()));
-    for (name, value) in &wanted.config {
+    for (name, value) in wanted.config.iter() {
         change.compare(name, None, Some(config_text(name, value)));
     }
-    change.steps.push(Step::CreateTopic(v1::CreateTopicRequest {
-        name: change.name.clone(),
-        partitions: wanted.partitions.unwrap_or(0),
-        replication_factor: wanted.replicas.unwrap_or(0),
-        configs: wanted.config.clone().into_iter().collect(),
-        validate_only: false,
-    }));
+    change.settings.shrink_to_fit();
+    change.steps = vec![Step::CreateTopic(wanted.clone())];
     change
 }
 
@@ -172,7 +167,7 @@ fn reconfigure(change: &mut Change, topic: &TopicDescription, own: &ConfigOverri
             None => request.reset.push(name.clone()),
         }
     }
-    change.steps.push(Step::AlterTopic(request));
+    change.steps.push(Step::AlterTopic(Box::new(request)));
 }
 
 /// Compares the values in effect, because removing `retention.ms = -1` means the default of seven days.
