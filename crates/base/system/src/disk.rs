@@ -76,12 +76,14 @@ pub trait Disk: Send + Sync + 'static {
     fn open_files_max(&self) -> usize {
         usize::MAX
     }
+
     /// Returns the free disk space in bytes.
     fn free_bytes(&self) -> io::Result<u64>;
     /// Returns how many more files and directories fit on the disk, or `None` if it has no such limit.
     fn free_inodes(&self) -> io::Result<Option<u64>> {
         Ok(None)
     }
+
     /// Returns the size of the file system in bytes.
     fn total_bytes(&self) -> io::Result<u64>;
     /// Returns the id of the machine's current boot. It changes on reboot or power loss, but not when the
@@ -98,6 +100,7 @@ pub trait Disk: Send + Sync + 'static {
     fn sync_delay(&self) -> Option<Duration> {
         None
     }
+
     /// Returns the disk with the journal, if that is another one. It has its own free space.
     fn journal_disk(&self) -> Option<&Arc<dyn Disk>> {
         None
@@ -112,6 +115,7 @@ pub trait DiskFile: Send + Sync + 'static {
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
+
     /// Fills `out` with the data at `position`. Fails with `UnexpectedEof` if the file is too short.
     fn read_exact_at(&self, out: &mut [u8], position: u64) -> io::Result<()>;
     /// Like [`DiskFile::read_exact_at`], for async workers. Returns `false` instead of waiting for the device, after any
@@ -119,6 +123,7 @@ pub trait DiskFile: Send + Sync + 'static {
     fn try_read_exact_at(&self, _out: &mut [u8], _position: u64) -> bool {
         false
     }
+
     /// Writes `parts` back to back, starting at `position`. On failure, any part of the data may have been
     /// written.
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], position: u64) -> io::Result<()>;
@@ -154,6 +159,7 @@ pub trait Mapping: Send + Sync + 'static {
     fn is_empty(&self) -> bool {
         self.len() == 0
     }
+
     /// Returns a slice, which keeps the mapping alive. On a real disk, this does not copy any data.
     ///
     /// # Panics
@@ -167,6 +173,7 @@ pub trait Mapping: Send + Sync + 'static {
     fn is_in_memory(&self, _: Range<u64>) -> bool {
         false
     }
+
     /// Reads the range into memory. Blocks on disk I/O. Returns an error if a page is unreadable, whereas
     /// accessing it through a slice would raise SIGBUS. Before Linux 5.14, this only starts the read and does
     /// not detect unreadable pages.

@@ -57,8 +57,8 @@ impl NewQueue {
         self
     }
 
-    /// Sets the maximum number of messages that wait for a consumer. By default, a queue above this limit rejects its
-    /// new messages; see [`NewQueue::overflow`].
+    /// Sets the maximum number of messages that wait for a consumer. By default, a full queue rejects new
+    /// messages; see [`NewQueue::overflow`].
     pub fn max_messages(mut self, messages: u64) -> Self {
         self.request.max_messages = Some(messages);
         self

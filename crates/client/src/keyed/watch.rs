@@ -59,6 +59,7 @@ impl KeyWatch {
     pub(super) fn into_cursor(self) -> String {
         self.request.cursor
     }
+
     /// Reads the first page, so that a start at the latest record is fixed on return.
     pub(super) async fn start(topic: KeyedTopic, key: &[u8], wanted: Wanted) -> Result<Self, ClientError> {
         let request = ReadRequest {

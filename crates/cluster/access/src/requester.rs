@@ -11,7 +11,6 @@
 use std::sync::Arc;
 
 use crate::rule::RuleUser;
-
 use crate::subject_mapping::common_names_in;
 
 const USER: &str = "User:";

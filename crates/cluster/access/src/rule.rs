@@ -153,6 +153,7 @@ impl<'a> Resource<'a> {
     pub(crate) fn has_copies_of_queues(self) -> bool {
         self.kind == ResourceKind::Topic && [DELAYED_TOPIC, STRAGGLERS_TOPIC].contains(&self.name)
     }
+
     /// Name of the cluster resource, as in Kafka.
     pub const CLUSTER_NAME: &'static str = "kafka-cluster";
     /// The cluster.

@@ -61,6 +61,7 @@ impl AccessRecords {
         limited.revocations.overlay(&later.revocations);
         limited
     }
+
     /// Returns the key of a node in `revocations`. It is the text that identifies the node in its certificate, so that it
     /// is not mistaken for the name of a user.
     pub fn revoked_node(node: NodeId) -> String {

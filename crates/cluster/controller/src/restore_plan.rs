@@ -10,12 +10,10 @@ use highwater_types::{NodeId, RestorePointId, TimestampMs};
 use crate::decision::backup::{check_empty, restore_topic, without_topics};
 use crate::decision::{Effect, NewTopic};
 use crate::{
-    AccessRecords, BackupRecords, FeatureLevel, MetadataError, MetadataImage, NodeMode, RestoreTime,
-    RestoredFrom, SettingsRecords, SettingsScope, TopicRecord, place,
+    AccessRecords, BackupRecords, DEFAULT_REPLICAS, FeatureLevel, MetadataError, MetadataImage, NodeMode,
+    RestoreTime, RestoredFrom, SettingsRecords, SettingsScope, TopicRecord, place,
 };
 
-/// A topic gets this many replicas by default, if there are enough nodes.
-const USUAL_REPLICAS: usize = 3;
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 /// A topic keeps its values of these, because other defaults could delete the restored records at once.
 const RETENTION_SETTINGS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
@@ -108,7 +106,7 @@ pub fn restored_topic(
 ) -> Result<(Vec<Vec<NodeId>>, ConfigOverrides), MetadataError> {
     let before = topic.replication_factor() as usize;
     // A topic that had a replica on every node may have wanted more, so a larger cluster gives it the usual number.
-    let wanted = if before >= usable_nodes(saved) { before.max(USUAL_REPLICAS) } else { before };
+    let wanted = if before >= usable_nodes(saved) { before.max(DEFAULT_REPLICAS as usize) } else { before };
     let replicas = wanted.min(usable_nodes(current));
     let placement = place(&current.placement_nodes(), topic.partition_count(), replicas as u32, seed)?;
     let mut overrides = fitted(&topic.overrides, replicas);

@@ -218,6 +218,7 @@ impl QueueProperties {
     pub fn cancel_deletion(&mut self) {
         (self.deletion_epoch, self.is_deleted_if_empty) = (self.deletion_epoch.cancelled(), false);
     }
+
     /// Returns the properties with which clients may have declared the queue, if other settings are in effect now: before its
     /// own settings were changed, and before a policy applied.
     pub(crate) fn as_declared(&self) -> impl Iterator<Item = Self> {

@@ -108,7 +108,7 @@ impl ClusterClock {
             tracing::info!(
                 last_run = %TimestampMs(stopped).date(),
                 clock = %TimestampMs(latest).date(),
-                "retention leaves the time since the last run out for up to an hour; if the clock is wrong, correct it now"
+                "for up to an hour, retention ignores the time since the last run; if the clock is wrong, correct it now"
             );
         }
         Self {

@@ -82,6 +82,7 @@ impl PartitionCommand {
     pub fn after_recovery(log: &RaftLog) -> Vec<Bytes> {
         log.segments().map(|_| Self::Recovered.encode()).into_iter().collect()
     }
+
     /// Encodes the command as the payload of a control entry.
     pub fn encode(&self) -> Bytes {
         let body = match *self {

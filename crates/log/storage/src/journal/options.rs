@@ -47,6 +47,7 @@ impl JournalOptions {
             ..self
         }
     }
+
     /// Returns the maximum size of a commit batch, in bytes. A larger submission gets a commit batch of its
     /// own.
     pub(crate) fn commit_batch_bytes_max(&self) -> u64 {

@@ -193,8 +193,8 @@ impl State {
         Err(Errno::NOSPC.into())
     }
 
-    /// Allocates disk blocks for the first `length` bytes of the file.
-    /// Like XFS, this needs free space also for the pages of the range that the file has already.
+    /// Allocates disk blocks up to the end of a range. As on XFS, the whole range needs free space, even the pages that
+    /// the file has already.
     pub(super) fn allocate(&mut self, inode: Inode, range: std::ops::Range<u64>) -> io::Result<()> {
         let content = &self.node(inode).content;
         let needed =
