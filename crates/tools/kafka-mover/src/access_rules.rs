@@ -207,11 +207,11 @@ impl AccessRules {
             _ if !is_name(&user) || !is_name(name) => {
                 format!("a name has up to {ACCESS_NAME_BYTES_MAX} printable bytes")
             }
-            // Such a rule has no effect in Kafka either, so even a deny rule is needless.
+            // In Kafka, a group or a transactional id can have such a name, so a deny rule must not be left out.
             _ if let Some(reason) = why_user_is_unmatchable(&user)
                 .or_else(|| why_name_is_unmatchable(name).filter(|_| name != ALL)) =>
             {
-                return self.warnings.push(format!("a rule of {principal} for {name} stays, because {reason}"));
+                reason
             }
             _ if acl.host != ALL && host.is_err() => format!("{} is no address or range", acl.host),
             _ if kind == ResourceKind::Cluster && prefix => "the cluster has no prefixes".to_owned(),
