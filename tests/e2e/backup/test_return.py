@@ -100,7 +100,7 @@ def test_a_return_waits_for_a_dead_node_which_then_needs_no_bucket(directory, st
 
 def test_records_stay_readable_in_the_bucket_until_a_nearly_full_disk_has_room(directory, start, tmp_path):
     disk = shutil.disk_usage(tmp_path)
-    if disk.free > 0.79 * disk.total:
+    if disk.used < 0.21 * (disk.used + disk.free):
         pytest.skip("the disk is too empty for the lowest disk.nearly.full.percent")
     nodes = start(directory.url)
     restore_cold_copy(nodes)

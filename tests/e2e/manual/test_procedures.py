@@ -73,7 +73,7 @@ def test_routine_tasks(operator):
     page = Page("operate/routine-tasks.md")
     operator.prepare(3)
     operator.fill("orders")
-    operator.run("highwater cluster set balance.delay.ms=0")
+    operator.run("highwater cluster set balance.delay.ms=0 disk.nearly.full.percent=100")
     del operator.environment["HIGHWATER_PROFILE"]
     assert "orders" in operator.follow(page.take("Switch between clusters"))
     operator.follow(page.take("Restart a node"), {"# restart node 2": lambda: operator.start(2)})

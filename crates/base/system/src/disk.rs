@@ -84,7 +84,8 @@ pub trait Disk: Send + Sync + 'static {
         Ok(None)
     }
 
-    /// Returns the size of the file system in bytes.
+    /// Returns the size of the file system in bytes, without the free blocks that are reserved for others. The share that
+    /// is not free is then the one that `df` shows.
     fn total_bytes(&self) -> io::Result<u64>;
     /// Returns the id of the machine's current boot. It changes on reboot or power loss, but not when the
     /// process restarts. Unsynced writes from an earlier boot may have been lost.

@@ -265,7 +265,8 @@ impl Disk for RealDisk {
         assert_may_block("measure");
         let usage = rustix::fs::statvfs(&self.root.path)
             .map_err(|error| failed("measure the size of", &self.root.path, error))?;
-        Ok(usage.f_blocks.saturating_mul(usage.f_frsize))
+        let reserved = usage.f_bfree.saturating_sub(usage.f_bavail);
+        Ok(usage.f_blocks.saturating_sub(reserved).saturating_mul(usage.f_frsize))
     }
 
     fn boot_id(&self) -> io::Result<String> {
