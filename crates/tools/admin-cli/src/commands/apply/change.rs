@@ -1,6 +1,7 @@
 //! The difference between one listed object and the cluster, and the calls that remove it.
 
 use std::fmt;
+use std::sync::Arc;
 
 use highwater_cli::output::escaped;
 use highwater_client::v1;
@@ -34,9 +35,9 @@ pub(super) enum Action {
 /// `None` means that the setting is not set.
 #[derive(Serialize)]
 pub(super) struct Difference {
-    name: String,
-    old: Option<String>,
-    new: Option<String>,
+    name: Box<str>,
+    old: Option<Box<str>>,
+    new: Option<Box<str>>,
 }
 
 /// One call. It is kept small, because a plan can have one for each of 200,000 topics.
@@ -46,7 +47,7 @@ pub(super) enum Step {
     AddPartitions(v1::AddPartitionsRequest),
     /// A queue comes in a later round than the one that gets its dead letters.
     CreateQueue {
-        request: Box<v1::CreateQueueRequest>,
+        request: Arc<v1::CreateQueueRequest>,
         round: usize,
     },
     AlterQueue(Box<v1::AlterQueueRequest>),
@@ -72,7 +73,8 @@ impl Change {
     /// Notes a setting if it changes. Returns whether it does.
     pub(super) fn compare(&mut self, name: &str, old: Option<String>, new: Option<String>) -> bool {
         let differs = old != new;
-        self.settings.extend(differs.then(|| Difference { name: name.to_owned(), old, new }));
+        let (old, new) = (old.map(Box::from), new.map(Box::from));
+        self.settings.extend(differs.then(|| Difference { name: name.into(), old, new }));
         differs
     }
 

@@ -31,7 +31,7 @@ pub(super) struct Objects {
     /// The names or ids of the cluster that the files are for.
     pub(super) clusters: Vec<(Place, String)>,
     pub(super) topics: BTreeMap<String, Listed<Topic>>,
-    pub(super) queues: BTreeMap<String, Listed<CreateQueueRequest>>,
+    pub(super) queues: BTreeMap<String, Listed<Arc<CreateQueueRequest>>>,
     pub(super) users: BTreeMap<String, Listed<User>>,
     /// The quotas of Kafka's client ids.
     pub(super) client_ids: BTreeMap<String, Listed<Limits>>,

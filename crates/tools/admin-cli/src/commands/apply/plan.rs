@@ -43,9 +43,7 @@ pub(super) async fn all(objects: &Objects, scope: Scope, client: &Client) -> Res
     topics::plan(objects, &current, scope, &admin, &mut plan).await?;
     queues::plan(objects, &current, scope, &mut plan);
     users::plan(objects, &current, scope, &admin, &mut plan).await?;
-    plan.changes.retain(|change| {
-        !change.steps.is_empty() && (scope != Scope::Missing || change.action == Action::Create)
-    });
+    plan.changes.retain(|change| scope != Scope::Missing || change.action == Action::Create);
     plan.validate(scope, &admin).await?;
     Ok(plan)
 }
@@ -75,6 +73,15 @@ impl Scope {
 }
 
 impl Plan {
+    /// Adds a change, unless it has nothing to do. Spare capacity would double the size of a large plan.
+    fn add(&mut self, mut change: Change) {
+        if !change.steps.is_empty() {
+            change.settings.shrink_to_fit();
+            change.steps.shrink_to_fit();
+            self.changes.push(change);
+        }
+    }
+
     fn refuse(&mut self, place: &Place, message: String) {
         self.problems.push(Problem { place: place.clone(), message });
     }

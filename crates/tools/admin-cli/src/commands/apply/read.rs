@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::Path;
+use std::sync::Arc;
 use std::{env, io};
 
 use highwater_access::{AddressRange, plain_user};
@@ -97,7 +98,7 @@ fn read_piece(path: &Path, piece: Piece, passwords: Passwords, objects: &mut Obj
             document.root(&parsed).keys(["cluster", "topics", "queues", "users", "client_ids"]);
         objects.clusters.extend(cluster.and_then(|field| Some((field.place(), field.text()?))));
         list(entries(topics), &mut objects.topics, topic);
-        list(entries(queues), &mut objects.queues, queue);
+        list(entries(queues), &mut objects.queues, |field| Arc::new(queue(field)));
         let users = entries(users).map(|field| field.with_key(plain_user(field.key)));
         list(users, &mut objects.users, |field| user(field, path.parent().unwrap_or(path), passwords));
         list(entries(client_ids), &mut objects.client_ids, client_id);

@@ -1,6 +1,7 @@
 //! Plans the changes of queues, and decides which of them can delete messages.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use highwater_client::v1::{AlterQueueRequest, CreateQueueRequest, QueueLimit, QueueOverflow};
 
@@ -15,11 +16,8 @@ const FIXED: [&str; 3] = ["max_priority", "order_by", "expires"];
 
 pub(super) fn plan(objects: &Objects, current: &Current, scope: Scope, plan: &mut Plan) {
     let implied = missing_targets(objects, current);
-    let create = |name, place| Change::new("queue", name, Action::Create, place);
-    let mut new: BTreeMap<_, _> = implied
-        .iter()
-        .map(|(place, target)| (target.name.as_str(), (create(&target.name, place), target)))
-        .collect();
+    let mut new: BTreeMap<_, _> =
+        implied.iter().map(|(place, target)| (target.name.as_str(), (*place, target))).collect();
     let unlisted = current.queues.values().filter(|queue| !objects.queues.contains_key(&queue.own.name));
     let targets_of_unlisted: BTreeSet<_> = unlisted.map(|queue| &queue.own.dead_letter_queue).collect();
     for (name, Listed { place, wanted }) in &objects.queues {
@@ -28,7 +26,7 @@ pub(super) fn plan(objects: &Objects, current: &Current, scope: Scope, plan: &mu
         match (current.queues.get(name), wanted) {
             (None, None) => continue,
             (None, Some(wanted)) => {
-                new.insert(name.as_str(), (create(name, place), wanted));
+                new.insert(name.as_str(), (place, wanted));
                 continue;
             }
             (Some(_), _) if scope == Scope::Missing => continue,
@@ -45,21 +43,25 @@ pub(super) fn plan(objects: &Objects, current: &Current, scope: Scope, plan: &mu
             }
             (Some(queue), Some(wanted)) => alter(&mut change, &queue.own, wanted, plan),
         }
-        plan.changes.push(change);
+        plan.add(change);
     }
     create_in_rounds(new, plan);
 }
 
 /// Returns the unlisted queues for dead letters that do not exist. Without them, failed messages are deleted.
-fn missing_targets<'a>(objects: &'a Objects, current: &Current) -> Vec<(&'a Place, CreateQueueRequest)> {
+fn missing_targets<'a>(objects: &'a Objects, current: &Current) -> Vec<(&'a Place, Arc<CreateQueueRequest>)> {
     let is_missing = |name: &String| {
         !name.is_empty() && !objects.queues.contains_key(name) && !current.queues.contains_key(name)
     };
-    let target = |Listed { place, wanted }: &'a Listed<CreateQueueRequest>| {
+    let target = |Listed { place, wanted }: &'a Listed<Arc<CreateQueueRequest>>| {
         let name = Some(&wanted.as_ref()?.dead_letter_queue).filter(|name| is_missing(name))?.clone();
         Some((
             place,
-            CreateQueueRequest { name, overflow: QueueOverflow::DropOldest.into(), ..Default::default() },
+            Arc::new(CreateQueueRequest {
+                name,
+                overflow: QueueOverflow::DropOldest.into(),
+                ..Default::default()
+            }),
         ))
     };
     objects.queues.values().filter_map(target).collect()
@@ -96,7 +98,7 @@ fn check_neighbours(
 }
 
 /// Creating a queue also creates the one for its dead letters, with default settings. So that one must come first.
-fn create_in_rounds(mut new: BTreeMap<&str, (Change, &CreateQueueRequest)>, plan: &mut Plan) {
+fn create_in_rounds(mut new: BTreeMap<&str, (&Place, &Arc<CreateQueueRequest>)>, plan: &mut Plan) {
     for round in 0.. {
         let Some(first) = new.keys().next().copied() else { return };
         let is_ready = |wanted: &CreateQueueRequest| !new.contains_key(wanted.dead_letter_queue.as_str());
@@ -105,21 +107,23 @@ fn create_in_rounds(mut new: BTreeMap<&str, (Change, &CreateQueueRequest)>, plan
         // In a cycle, one queue gets its target afterwards.
         let is_cycle = ready.is_empty();
         for name in if is_cycle { vec![first] } else { ready } {
-            let (mut change, wanted) = new.remove(name).expect("it was among them");
+            let (place, wanted) = new.remove(name).expect("it was among them");
+            let mut change = Change::new("queue", name, Action::Create, place);
             for (key, value) in queue_settings(wanted) {
                 change.compare(key, None, value);
             }
-            let mut request = wanted.clone();
+            let mut request = Arc::clone(wanted);
             if is_cycle {
-                let dead_letter_queue = Some(std::mem::take(&mut request.dead_letter_queue));
+                let dead_letter_queue =
+                    Some(std::mem::take(&mut Arc::make_mut(&mut request).dead_letter_queue));
                 change.steps.push(Step::AlterQueue(Box::new(AlterQueueRequest {
                     name: name.to_owned(),
                     dead_letter_queue,
                     ..Default::default()
                 })));
             }
-            change.steps.push(Step::CreateQueue { request: Box::new(request), round });
-            plan.changes.push(change);
+            change.steps.push(Step::CreateQueue { request, round });
+            plan.add(change);
         }
     }
 }

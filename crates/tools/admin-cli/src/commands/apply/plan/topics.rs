@@ -32,7 +32,7 @@ pub(super) async fn plan(
                         format!("{name} and {other} differ only in '.' and '_'; rename one of them"),
                     );
                 }
-                plan.changes.push(create(change(Action::Create), wanted));
+                plan.add(create(change(Action::Create), wanted));
             }
             (Some(_), _) if scope == Scope::Missing => {}
             (Some(_), _) if let Some(queue) = staying_queue(name, objects, current) => plan.refuse(
@@ -48,7 +48,7 @@ pub(super) async fn plan(
                     );
                 }
                 let steps = vec![Step::DeleteTopic { topic_id: topic.topic_id.clone() }];
-                plan.changes.push(Change {
+                plan.add(Change {
                     steps,
                     dangers: vec!["its records are deleted"],
                     ..change(Action::Delete)
@@ -73,7 +73,7 @@ pub(super) async fn plan(
                     defaults.extend(overrides(&topic.configs, ConfigSource::Cluster));
                     warn(&mut change, defaults, &own, &config);
                 }
-                plan.changes.push(change);
+                plan.add(change);
             }
         }
     }
@@ -101,7 +101,6 @@ fn create(mut change: Change, wanted: &Topic) -> Change {
     for (name, value) in wanted.config.iter() {
         change.compare(name, None, Some(config_text(name, value)));
     }
-    change.settings.shrink_to_fit();
     change.steps = vec![Step::CreateTopic(wanted.clone())];
     change
 }
