@@ -30,6 +30,21 @@ fn a_script_that_fails_at_its_first_job_leaves_the_others_in_the_queue() {
 }
 
 #[test]
+fn a_message_stays_in_the_queue_until_its_job_succeeds() {
+    let (_folder, node) = started();
+    node.stdout(&words("queue create jobs"));
+    feed(&node, "queue put jobs", &lines(0..5, ""));
+    let take = |job: &[&str]| node.run(&[&words("queue take jobs --until-empty --")[..], job].concat());
+    let missing = take(&["no-such-program"]);
+    assert!(stderr(&missing).contains("cannot run \"no-such-program\""), "{}", stderr(&missing));
+    let failed = take(&["sh", "-c", r#"job=$(cat); [ "$job" != 02 ] && echo "$job""#]);
+    assert!(!failed.status.success() && stderr(&failed).contains("exit status: 1"), "{}", stderr(&failed));
+    assert_eq!(failed.stdout, b"00\n01\n");
+    assert_eq!(take(&["cat"]).stdout, b"020304");
+    assert_eq!(node.stdout(&words("queue take jobs --until-empty")), "");
+}
+
+#[test]
 fn queue_put_reads_a_file_as_people_save_it() {
     let (_folder, node) = started();
     node.stdout(&words("queue create jobs"));

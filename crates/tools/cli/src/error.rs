@@ -37,6 +37,12 @@ pub enum CliError {
     InvalidRecord { location: String, reason: String },
     #[error("the key {key:?} has no record that can be read")]
     NoRecordOfKey { key: String },
+    #[error("cannot run {program:?}: {cause}; the message is back in the queue")]
+    JobNotRun { program: String, cause: io::Error },
+    #[error(
+        "{program:?} failed ({status}); the message is back in the queue, unless it has reached the delivery limit"
+    )]
+    JobFailed { program: String, status: ExitStatus },
     #[error("queue {queue:?} cannot be brought back: {reason}")]
     QueueNotBack { queue: String, reason: String },
     #[error(
