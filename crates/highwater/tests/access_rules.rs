@@ -60,6 +60,16 @@ fn the_cluster_copies_records_only_for_a_user_who_may_read_them() {
         assert_refused(&cluster, &mailer, &words(command), "no right to read");
     }
     cluster.done(Some(&mailer), &words("queue create drafts --dead-letter-queue mine"));
+
+    cluster.admin(&words("acl add mailer alter --cluster"));
+    for command in [
+        "queue policy set leak --queues pay* --dead-letter-queue mine",
+        "queue policy set leak --queues sal* --message-ttl 1ms",
+        "topic restore payroll --as copy",
+    ] {
+        assert_refused(&cluster, &mailer, &words(command), "no right to read");
+    }
+    cluster.done(Some(&mailer), &words("queue policy set short --queues drafts --message-ttl 1h"));
 }
 
 #[test]
@@ -111,6 +121,15 @@ fn a_name_that_would_match_nothing_is_refused() {
         &["acl", "add", "CN=ada, O=Shop", "read", "--topic", "orders"],
         "the spaces",
     );
+    for (command, reason) in [
+        ("acl add /O=Shop/CN=ada read --topic orders --deny", "CN=bob,O=Shop"),
+        ("acl add admin read --topic orders --deny", "a user of their own"),
+        ("quota set a,b --produce 1MiB", "would match nobody"),
+        ("quota set app-* --client-id --produce 1MiB", "would match nobody"),
+        ("queue policy set short --queues *.failed --message-ttl 1h", "would match nothing"),
+    ] {
+        assert_refused(&cluster, &admin, &words(command), reason);
+    }
     cluster.admin(&words("acl add CN=ada,O=Shop read --topic orders-*"));
 }
 

@@ -5,6 +5,7 @@ import re
 
 import pytest
 from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, ResourcePatternType, ResourceType
 from harness import Cluster, wait_for
 
 from backup.clients import consumer, producer, read, read_with_kafka, write
@@ -100,10 +101,16 @@ def test_what_cannot_move_is_named_before_anything_changes(directory, start, tmp
     for cluster, topic in [(kafka, "orders"), (kafka, "taken"), (nodes, "taken"), (nodes, "own")]:
         cluster.create_topic(topic, 1)
     kafka.run("acl add ada read --topic *")
-    kafka.run("acl add admin write --topic orders --deny")
+    # Only Kafka's protocol accepts these.
+    denial = {"host": "*", "operation": AclOperation.ALL, "permission_type": AclPermissionType.DENY, "resource_pattern_type": ResourcePatternType.LITERAL}
+    admin = AdminClient({"bootstrap.servers": kafka.address("kafka")})
+    rules = [AclBinding(ResourceType.TOPIC, "orders", principal="User:admin", **denial), AclBinding(ResourceType.GROUP, "a,b", principal="User:ada", **denial)]
+    for created in admin.create_acls(rules).values():
+        created.result()
     for step in ["--dry-run", "--finish"]:
         refused = nodes.attempt(move(kafka, directory, step))
         assert refused.returncode == 1 and "already has a topic taken" in refused.stderr and "deny rule of User:admin" in refused.stderr
+        assert "deny rule of User:ada for a,b cannot move" in refused.stderr
     assert "would also open own" in nodes.attempt(move(kafka, directory, "--dry-run")).stderr
     assert nodes.json("acl list") == []
     assert "no topic that matches 'ordres'" in nodes.attempt(move(kafka, directory, "--dry-run --topics ordres,taken")).stderr
@@ -113,6 +120,7 @@ def test_what_cannot_move_is_named_before_anything_changes(directory, start, tmp
     assert "must be their storage.url" in nodes.attempt(elsewhere).stderr
     nodes.run(move(kafka, directory, "--finish --topics orders --skip-rules"))
     assert read(nodes, "orders") == [] and nodes.json("acl list") == []
+    assert "no rule can deny the user admin" in kafka.attempt("cluster status").stdout
 
 
 def test_a_dry_run_names_a_topic_that_kafkas_user_may_not_read(directory, start):

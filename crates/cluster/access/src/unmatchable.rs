@@ -2,12 +2,27 @@
 
 use crate::requester::plain_user;
 use crate::subject_mapping::attributes;
-use crate::{AccessRule, Pattern, RuleUser};
+use crate::{ADMIN, AccessRule, Pattern, Permission, QuotaEntity, QuotaKind, RuleUser};
+
+impl QuotaEntity {
+    /// Like [`AccessRule::why_unmatchable`], for a quota.
+    pub fn why_unmatchable(&self) -> Option<String> {
+        let name = self.name.as_deref()?;
+        match self.kind {
+            QuotaKind::User => why_user_is_unmatchable(name),
+            QuotaKind::ClientId => {
+                let reason = flaw(name, "only * alone stands for all client ids").or_else(|| list(name))?;
+                Some(format!("the client id {name:?} would match nobody: {reason}"))
+            }
+        }
+    }
+}
 
 impl AccessRule {
     /// Returns why the rule matches none of the names that its author had in mind, and what to write instead.
     pub fn why_unmatchable(&self) -> Option<String> {
         let of_user = match &self.user {
+            RuleUser::Named(user) if self.permission == Permission::Deny => why_user_is_undeniable(user),
             RuleUser::Named(user) => why_user_is_unmatchable(user),
             RuleUser::Everyone => None,
         };
@@ -30,6 +45,7 @@ pub fn why_user_is_unmatchable(user: &str) -> Option<String> {
     let reason = match name {
         "*" => None,
         "Group:" => Some("add the name of the group"),
+        _ if name.starts_with('/') && name.contains('=') => Some("write /O=Shop/CN=bob as CN=bob,O=Shop"),
         // A subject has commas, and that of a server can have a wildcard.
         _ if name.contains('=') => attributes(name)
             .any(|part| part.starts_with(' '))
@@ -37,6 +53,16 @@ pub fn why_user_is_unmatchable(user: &str) -> Option<String> {
         _ => flaw(name, "only * alone stands for all users").or_else(|| list(name)),
     };
     reason.map(|reason| format!("the user {user:?} would match nobody: {reason}"))
+}
+
+/// Like [`why_user_is_unmatchable`], for a deny rule.
+pub fn why_user_is_undeniable(user: &str) -> Option<String> {
+    if plain_user(user) == ADMIN {
+        return Some(format!(
+            "no rule can deny the user {ADMIN} anything: give its programs a user of their own"
+        ));
+    }
+    why_user_is_unmatchable(user)
 }
 
 fn flaw(name: &str, of_wildcard: &'static str) -> Option<&'static str> {

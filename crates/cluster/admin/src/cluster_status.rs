@@ -172,13 +172,7 @@ impl Admin {
             awaited: self.cluster.missing_first_voters(image),
             joining: joining_voters(image, &settled_voters),
             balancing: self.balancing(&reports),
-            unmatchable_rules: image
-                .access()
-                .rules
-                .iter()
-                .filter_map(|rule| Some(format!("{rule}: {}", rule.why_unmatchable()?)))
-                .take(UNMATCHABLE_RULES_MAX)
-                .collect(),
+            unmatchable_rules: image.access().unmatchable().take(UNMATCHABLE_RULES_MAX).collect(),
             metadata_voters,
             metadata_version: image.version().0,
             answering_node: self.cluster.node(),

@@ -4,7 +4,9 @@ mod accounts;
 
 use std::sync::Arc;
 
-use highwater_access::{AccessList, Account, Permission, Quota, QuotaEntity, ScramCredential, SharedMap};
+use highwater_access::{
+    AccessList, Account, Permission, Quota, QuotaEntity, ScramCredential, SharedMap, why_user_is_unmatchable,
+};
 use highwater_types::{NodeId, TimestampMs};
 
 /// Users, access rules, quotas and revoked certificates of the cluster.
@@ -25,6 +27,18 @@ pub struct AccessRecords {
 }
 
 impl AccessRecords {
+    /// Describes each stored rule, user and quota that can never match, with the reason.
+    pub fn unmatchable(&self) -> impl Iterator<Item = String> {
+        let rules = self.rules.iter().filter_map(|rule| Some(format!("{rule}: {}", rule.why_unmatchable()?)));
+        let users = self
+            .users
+            .keys()
+            .filter_map(|user| Some(format!("a password: {}", why_user_is_unmatchable(user)?)));
+        let quotas =
+            self.quotas.keys().filter_map(|entity| Some(format!("a quota: {}", entity.why_unmatchable()?)));
+        rules.chain(users).chain(quotas)
+    }
+
     /// Returns these records without the access that `later` ones no longer give: deleted users, replaced passwords,
     /// removed rights and revoked certificates. Access that was given in between is not added.
     #[must_use]
@@ -66,5 +80,26 @@ impl AccessRecords {
     /// is not mistaken for the name of a user.
     pub fn revoked_node(node: NodeId) -> String {
         format!("highwater://node/{node}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_access::QuotaKind;
+
+    use super::*;
+
+    #[test]
+    fn a_stored_user_or_quota_is_named_even_without_a_rule() {
+        let mut records = AccessRecords::default();
+        for name in ["ada", "bob "] {
+            records.users.insert(name.to_owned(), Default::default());
+            records.quotas.insert(QuotaEntity::named(QuotaKind::User, name), Quota::default());
+        }
+        let reason = "the user \"bob \" would match nobody: remove the spaces around it";
+        assert_eq!(
+            Vec::from_iter(records.unmatchable()),
+            [format!("a password: {reason}"), format!("a quota: {reason}")]
+        );
     }
 }

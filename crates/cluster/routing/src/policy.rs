@@ -144,6 +144,18 @@ impl Policy {
         self.rule.as_ref().is_some_and(|rule| rule.pattern.is_translated())
     }
 
+    /// Returns whether the policy chooses where messages go.
+    pub fn diverts(&self) -> bool {
+        let PolicySettings { dead_letter_exchange, dead_letter_routing_key, alternate_exchange, .. } =
+            &self.settings;
+        dead_letter_exchange.is_some() || dead_letter_routing_key.is_some() || alternate_exchange.is_some()
+    }
+
+    /// Returns whether the policy applies to a queue, unless one with a higher priority does.
+    pub fn selects(&self, queue: &Queue) -> bool {
+        self.is_for(queue) && self.matches(&queue.name) == Some(true)
+    }
+
     /// Returns a text with which every matching name starts. A dot in it may stand for any character.
     pub(crate) fn prefix(&self) -> &str {
         match &self.rule {

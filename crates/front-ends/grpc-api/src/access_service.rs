@@ -110,6 +110,8 @@ impl AccessService for Api {
         let session = self.session(&request);
         let grant = session.grant(to::AlterCluster, "SetQuota").map_err(status)?;
         let (entity, change) = read_quota(request.into_inner().quota).map_err(status)?;
+        let sets_limit = [change.produce, change.consume].into_iter().flatten().any(|limit| limit > 0);
+        refuse_if(entity.why_unmatchable().filter(|_| sets_limit))?;
         let changed = grant.change_quota(entity, change, false).await;
         Ok(Response::new(v1::SetQuotaResponse { metadata_version: changed.map_err(status)? }))
     }

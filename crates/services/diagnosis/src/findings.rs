@@ -163,8 +163,9 @@ pub(crate) fn notices(status: &ClusterStatus) -> Vec<Finding> {
     }
     found.extend(shared_users(&status.nodes));
     for rule in &status.unmatchable_rules {
-        let message = format!("an access rule has no effect: {}", escaped(rule));
-        let next = "add the rule that was meant, and remove this one with `highwater acl remove`";
+        let message = format!("this has no effect: {}", escaped(rule));
+        let next =
+            "add what was meant, and remove this with `highwater acl remove`, `user delete` or `quota remove`";
         found.push(cluster_finding(FindingKind::UnmatchableRule, &message, next));
     }
     found.extend(held_feature_level(&status.nodes));

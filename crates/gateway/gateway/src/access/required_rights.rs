@@ -174,12 +174,12 @@ impl Rights {
         })
     }
 
-    /// Checks that the client may write to all topics, without an exception.
-    pub fn require_all_writes(&self) -> Result<(), BrokerError> {
-        match self.allows_all_topics(Operation::Write) {
-            true => Ok(()),
-            false => Err(self.denied(ResourceKind::Topic, &"write all topics")),
+    /// Checks that an action is allowed on all topics, without an exception.
+    pub fn require_on_all_topics<A: Action>(&self, _: A) -> Result<(), BrokerError> {
+        if self.allows_all_topics(A::OPERATION) {
+            return Ok(());
         }
+        Err(self.denied(ResourceKind::Topic, &format_args!("{} all topics", A::OPERATION)))
     }
 
     /// Checks that the client may write to at least one topic. No other client needs a producer id.

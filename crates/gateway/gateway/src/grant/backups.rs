@@ -25,6 +25,13 @@ impl<'a> Grant<'a, to::AlterCluster> {
         async fn create_point(since: Option<TimestampMs>, kind: PointKind) -> Result<RequestedPoint, BrokerError>;
         async fn verify(choice: PointChoice, skipped: usize) -> Result<Verified, BrokerError>;
         async fn restore_cluster(choice: PointChoice, mode: RestoreMode) -> Result<Restored, BrokerError>;
-        async fn restore_topic(request: RestoreTopic) -> Result<Restored, BrokerError>;
+    }
+
+    /// Restores a topic. Under another name, other rules apply to its records, so the client must be able to read them.
+    pub async fn restore_topic(&self, request: RestoreTopic) -> Result<Restored, BrokerError> {
+        if request.new_name != request.name {
+            self.session.rights.require(to::Consume, &request.name)?;
+        }
+        self.broker().backups().restore_topic(request).await
     }
 }

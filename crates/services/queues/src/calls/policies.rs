@@ -1,6 +1,7 @@
 //! `SetPolicy`, `DeletePolicy` and `ListPolicies`: settings for several queues.
 
 use futures_util::future::BoxFuture;
+use highwater_access::why_name_is_unmatchable;
 use highwater_broker::BrokerError;
 use highwater_gateway::to;
 use highwater_proto::v1;
@@ -38,9 +39,16 @@ impl QueueSession {
                     "the policy changes nothing; set at least one limit or queue",
                 ));
             }
-            self.prepare_dead_letter_queue("", &policy.dead_letter_queue).await?;
-            let (name, queues) = (policy.name.into(), policy.queues.into());
-            let policy = Policy { name, queues, priority: policy.priority, settings, rule: None };
+            if self.queues().known_queue(&policy.queues).is_none()
+                && let Some(reason) =
+                    why_name_is_unmatchable(policy.queues.strip_suffix('*').unwrap_or(&policy.queues))
+            {
+                return Err(BrokerError::invalid_request(reason));
+            }
+            let v1::QueuePolicy { name, queues, priority, dead_letter_queue, .. } = policy;
+            let policy = Policy { name: name.into(), queues: queues.into(), priority, settings, rule: None };
+            self.check_policy_sources(&policy)?;
+            self.prepare_dead_letter_queue("", &dead_letter_queue).await?;
             self.queues().set_policy(policy).await.map_err(broker_error)
         })
     }

@@ -1,7 +1,7 @@
 //! The rights for declarations, bindings and policies. Each of them can also divert the messages of other clients.
 
 use highwater_access::{HostRight, Operation};
-use highwater_broker::BrokerError;
+use highwater_broker::{BrokerError, QueueOnTopic};
 use highwater_gateway::to;
 use highwater_routing::{Binding, DEFAULT_EXCHANGE, Destination, ExchangeProperties, Policy, QueueProperties};
 
@@ -106,10 +106,10 @@ impl QueueSession {
         let (rights, host, settings) = (self.rights(), self.host(), &policy.settings);
         rights.require_policymaker(host)?;
         if rights.may(to::AlterCluster, "") {
-            return Ok(());
+            return self.check_policy_sources(policy);
         }
         // A pattern also matches future queues, so a deny rule for any name in the host counts.
-        let diverts = settings.dead_letter_exchange.is_some() || settings.alternate_exchange.is_some();
+        let diverts = policy.diverts() || !self.queues_with_dead_letters(policy).is_empty();
         let effects = [
             (Operation::AlterConfigs, true),
             (Operation::Read, diverts),
@@ -127,6 +127,25 @@ impl QueueSession {
             self.check_queues_behind(exchange, key)?;
         }
         settings.alternate_exchange.iter().try_for_each(|exchange| self.check_queues_behind(exchange, None))
+    }
+
+    /// Checks that a client with the right to alter the cluster may read what a policy would send to other queues.
+    pub(crate) fn check_policy_sources(&self, policy: &Policy) -> Result<(), BrokerError> {
+        if policy.diverts() {
+            // The policy also applies to future queues.
+            return self.rights().require_on_all_topics(to::Consume);
+        }
+        let queues = self.queues_with_dead_letters(policy);
+        queues.iter().try_for_each(|found| self.check_found_queue(to::Consume, found))
+    }
+
+    /// Returns the queues whose waiting messages the limits of a policy could turn into dead letters.
+    fn queues_with_dead_letters(&self, policy: &Policy) -> Vec<QueueOnTopic> {
+        let mut queues = self.queues().queues();
+        queues.retain(|found| {
+            found.queue.properties.options.dead_letter_exchange.is_some() && policy.selects(&found.queue)
+        });
+        queues
     }
 
     /// Checks that no rule forbids an administrator to delete the topics of the host's queues.
@@ -148,7 +167,7 @@ impl QueueSession {
             (DEFAULT_EXCHANGE, Some(queue)) => self.check_queue(to::Produce, queue),
             (DEFAULT_EXCHANGE, None) if self.is_permitted::<to::Produce>(&target) => Ok(()),
             // The messages can reach every queue.
-            (DEFAULT_EXCHANGE, None) => rights.require_all_writes(),
+            (DEFAULT_EXCHANGE, None) => rights.require_on_all_topics(to::Produce),
             _ if rights.may(to::Produce, &target.topic) => Ok(()),
             _ => {
                 self.require(to::Produce, &target, None)?;

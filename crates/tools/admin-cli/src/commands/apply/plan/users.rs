@@ -1,7 +1,9 @@
 //! Plans the changes of passwords, rules and quotas. No password is ever shown.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use highwater_access::{why_name_is_unmatchable, why_user_is_unmatchable};
+use highwater_access::{
+    QuotaEntity, QuotaKind, why_name_is_unmatchable, why_user_is_undeniable, why_user_is_unmatchable,
+};
 use highwater_cli::output::{escaped, say};
 use highwater_client::v1::AccessRule;
 use highwater_client::v1::quota::Entity;
@@ -35,9 +37,14 @@ pub(super) async fn plan(
         .map(|(name, listed)| user(name, listed, current.users.get(name), scope, admin))
         .collect();
     let changes: Vec<Change> = stream::iter(users).buffered(CALLS_AT_ONCE).try_collect().await?;
-    plan.changes.extend(changes);
+    changes.into_iter().for_each(|change| plan.add(change));
     for (name, Listed { place, wanted }) in &objects.client_ids {
         let old = current.client_ids.get(name).copied();
+        if wanted.is_some_and(|new| new != old.unwrap_or_default())
+            && let Some(reason) = QuotaEntity::named(QuotaKind::ClientId, name).why_unmatchable()
+        {
+            plan.refuse(place, reason);
+        }
         let mut change = Change::new("client id", name, action(old.is_some(), wanted.is_some()), place);
         set_quota(
             &mut change,
@@ -45,19 +52,22 @@ pub(super) async fn plan(
             old.unwrap_or_default(),
             wanted.unwrap_or_default(),
         );
-        plan.changes.push(change);
+        plan.add(change);
     }
     Ok(())
 }
 
 /// The cluster would refuse such a name only after other objects have been changed. What it has stored may stay.
 fn why_unmatchable(name: &str, new: &User, old: Option<&CurrentUser>) -> Option<String> {
-    let mut added =
-        new.rules.iter().filter(|rule| old.is_none_or(|old| !old.rules.contains_key(rule))).peekable();
     let gets_password = new.password.is_some() && old.is_none_or(|old| !old.has_password);
-    let of_user = why_user_is_unmatchable(name).filter(|_| gets_password || added.peek().is_some());
-    of_user
-        .or_else(|| added.filter(|rule| rule.name != "*").find_map(|rule| why_name_is_unmatchable(&rule.name)))
+    let gets_quota = new.quota != Limits::default() && old.is_none_or(|old| old.quota != new.quota);
+    let mut added = new.rules.iter().filter(|rule| old.is_none_or(|old| !old.rules.contains_key(rule)));
+    why_user_is_unmatchable(name).filter(|_| gets_password || gets_quota).or_else(|| {
+        added.find_map(|rule| {
+            let of_user = if rule.deny { why_user_is_undeniable(name) } else { why_user_is_unmatchable(name) };
+            of_user.or_else(|| why_name_is_unmatchable(&rule.name).filter(|_| rule.name != "*"))
+        })
+    })
 }
 
 async fn user(
