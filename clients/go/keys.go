@@ -137,9 +137,6 @@ func (c *Client) Erase(ctx context.Context, topic, key string) error {
 		// With a condition, an attempt that a paused node delivers late erases no newer record.
 		request := &pb.EraseKeyRequest{Topic: topic, Key: []byte(key), ExpectedOffset: &latest.NextOffset}
 		_, err = service.EraseKey(ctx, request)
-		if errors.Is(err, ErrUnsupported) {
-			return newError(ErrUnsupported, "erasing a key needs version 0.6 and its feature level on all nodes")
-		}
 		if !errors.Is(err, ErrKeyChanged) || time.Now().After(deadline) {
 			return err
 		}

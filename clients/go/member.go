@@ -8,7 +8,6 @@ package highwater
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -21,16 +20,14 @@ const (
 	// Bounds the work that a crash repeats.
 	commitIntervalMax = time.Second
 	leaveTimeout      = 10 * time.Second
-	oldNode           = "a node before version 0.6 commits only whole pages"
 )
 
 type member struct {
-	nodes     *nodes
-	options   ConsumerOptions
-	logger    *slog.Logger
-	token     string
-	commitAt  time.Time
-	hasWarned bool
+	nodes    *nodes
+	options  ConsumerOptions
+	logger   *slog.Logger
+	token    string
+	commitAt time.Time
 
 	page                           []*pb.StoredRecord
 	committed, finished, handedOut int
@@ -74,11 +71,8 @@ func (m *member) commit(ctx context.Context) error {
 		m.dropPage()
 	case err == nil:
 		m.committed = m.finished
-	case !errors.Is(err, ErrInvalidRequest) || !request.Abandon:
+	default:
 		return err
-	case !m.hasWarned:
-		m.hasWarned = true
-		m.logger.Warn(oldNode + ", so each page must be finished within one lease: upgrade it, or lower MaxRecords")
 	}
 	return nil
 }
@@ -131,11 +125,8 @@ func (m *member) commitIn(ctx context.Context, transaction *pb.TransactionHandle
 	request := m.commitRequest(m.handedOut)
 	request.Transaction = transaction
 	_, err := m.nodes.records(m.nodes.timeout).Commit(ctx, request)
-	switch {
-	case isMemberLost(err):
+	if isMemberLost(err) {
 		err = newError(ErrTransactionAborted, "another member may have the consumed records: %v", err)
-	case errors.Is(err, ErrInvalidRequest) && request.Abandon:
-		err = newError(ErrUnsupported, "%s: use one transaction for each page of RunPages", oldNode)
 	}
 	return true, err
 }
@@ -156,9 +147,8 @@ func (m *member) leave(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	service := m.nodes.records(leaveTimeout)
-	var response *pb.CommitResponse
 	var err error
-	// A whole page gets a call of its own, which also an old node understands.
+	// A whole page gets a call of its own, because the call that leaves commits only the offsets that it names.
 	if m.committed < m.finished && m.finished == len(m.page) {
 		if _, err = service.Commit(ctx, m.commitRequest(m.finished)); err == nil {
 			m.dropPage()
@@ -167,12 +157,11 @@ func (m *member) leave(ctx context.Context) {
 	if err == nil {
 		request := m.commitRequest(m.finished)
 		request.Leave, request.Abandon = true, true
-		response, err = service.Commit(ctx, request)
+		_, err = service.Commit(ctx, request)
 	}
-	if count := m.finished - m.committed; err != nil {
+	if err != nil {
+		count := m.finished - m.committed
 		m.logger.Warn("cannot leave the group, so finished records may come again", "records", count, "error", err)
-	} else if count > 0 && !response.IsPartial {
-		m.logger.Warn(oldNode+", so finished records will come again", "records", count)
 	}
 }
 

@@ -1,7 +1,7 @@
 // Sends the small calls for keys on one stream to each node, where they cost less than unary calls.
 //
 // The stream is only a shortcut. While it is not open or has no room, and if it breaks, a call goes by itself. So a
-// node of an earlier version, or a proxy that ends streams, needs no special case.
+// proxy that ends streams needs no special case.
 
 package highwater
 

@@ -88,9 +88,6 @@ func nextPage(ctx context.Context, over retrier, request *pb.ReadRequest) (*pb.R
 			return nil, fromDetail(detail)
 		}
 	}
-	if request.OnlyKey && !response.OnlyKey {
-		return nil, newError(ErrUnsupported, "a node before version 0.5 cannot read a single key")
-	}
 	request.Cursor = response.Cursor
 	return response, nil
 }

@@ -1,7 +1,7 @@
 // The calls that a program makes, with their options and defaults. The other files have the rules.
 
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import { AlreadyExists, KeyChanged, NotFound, Unsupported } from "./errors.js";
+import { AlreadyExists, KeyChanged, NotFound } from "./errors.js";
 import { Member, type ConsumeOptions, type Consumer } from "./member.js";
 import { Nodes, type Method } from "./nodes.js";
 import { Profile } from "./profile.js";
@@ -240,12 +240,6 @@ export class Client extends Writes {
                 await this.#nodes.call(AdminService.method.eraseKey, request, { signal });
                 return;
             } catch (error) {
-                if (error instanceof Unsupported) {
-                    throw new Unsupported(
-                        "erasing a key needs version 0.6 and its feature level on all nodes",
-                        error.code,
-                    );
-                }
                 if (!(error instanceof KeyChanged) || performance.now() > deadline) throw error;
             }
         }

@@ -4,15 +4,7 @@
 // Invariant: committed ≤ finished ≤ handed out ≤ the length of the page.
 
 import { MESSAGE_BYTES_MAX } from "./connections.js";
-import {
-    Closed,
-    fromDetail,
-    HighwaterError,
-    InvalidRequest,
-    RecordsLost,
-    TransactionAborted,
-    Unsupported,
-} from "./errors.js";
+import { Closed, fromDetail, HighwaterError, InvalidRequest, RecordsLost, TransactionAborted } from "./errors.js";
 import type { Nodes } from "./nodes.js";
 import { recordsOf, startPosition, type Start, type StoredRecord } from "./records.js";
 import { Stop, type Stoppable } from "./stop.js";
@@ -25,7 +17,6 @@ const COMMIT_MS = 1000;
 // A join that was given up could be executed after the member has left. Its partitions would then wait for a lease.
 const STOP_GRACE_MS = 400;
 const LEAVE_MS = 10_000;
-const OLD_NODE = "a node before version 0.6 commits only whole pages";
 
 const { commit, poll } = RecordService.method;
 
@@ -69,7 +60,6 @@ export class Member implements Consumer {
     #advancing: Promise<unknown> = Promise.resolve();
     #leaving?: Promise<void>;
     #hasStarted = false;
-    #hasWarned = false;
     #page: StoredRecord[] = [];
     #committed = 0;
     #finished = 0;
@@ -133,14 +123,8 @@ export class Member implements Consumer {
             await this.#nodes.call(commit, request, { signal });
             return true;
         } catch (error) {
-            if (isLostMember(error)) {
-                throw new TransactionAborted(
-                    `another member may have the consumed records: ${error.message}`,
-                    error.code,
-                );
-            }
-            if (!(error instanceof InvalidRequest && request.abandon)) throw error;
-            throw new Unsupported(`${OLD_NODE}: use one transaction for each of pages()`, "UNSUPPORTED");
+            if (!isLostMember(error)) throw error;
+            throw new TransactionAborted(`another member may have the consumed records: ${error.message}`, error.code);
         }
     }
 
@@ -193,13 +177,8 @@ export class Member implements Consumer {
             this.#committed = this.#finished;
             if (response.shouldPoll) this.#dropPage();
         } catch (error) {
-            if (isLostMember(error)) return this.#dropPage();
-            if (!(error instanceof InvalidRequest && request.abandon)) throw error;
-            if (this.#hasWarned) return;
-            this.#hasWarned = true;
-            this.#nodes.warn(
-                `${OLD_NODE}, so each page must be finished within one lease: upgrade it, or lower maxRecords`,
-            );
+            if (!isLostMember(error)) throw error;
+            this.#dropPage();
         }
     }
 
@@ -233,15 +212,13 @@ export class Member implements Consumer {
         const deadline = performance.now() + LEAVE_MS;
         const inTime = () => ({ timeoutMs: deadline - performance.now() });
         try {
-            // A node before version 0.6 would ignore the offsets of the next request.
+            // A whole page gets a call of its own, because the call that leaves commits only the offsets that it names.
             if (this.#committed < this.#finished && this.#finished === this.#page.length) {
                 await this.#nodes.call(commit, this.#commitRequest(this.#finished), inTime());
                 this.#dropPage();
             }
-            const count = this.#finished - this.#committed;
             const request = { ...this.#commitRequest(this.#finished), leave: true, abandon: true };
-            const { isPartial } = await this.#nodes.call(commit, request, inTime());
-            if (count && !isPartial) this.#nodes.warn(`${OLD_NODE}, so ${count} finished records will come again`);
+            await this.#nodes.call(commit, request, inTime());
         } catch (error) {
             const [{ group }, count] = [this.#request, this.#finished - this.#committed];
             this.#nodes.warn(

@@ -2,7 +2,7 @@
 
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { Connections, MESSAGE_BYTES_MAX } from "./connections.js";
-import { fromDetail, Unavailable, Unsupported } from "./errors.js";
+import { fromDetail, Unavailable } from "./errors.js";
 import type { Attempts, Nodes } from "./nodes.js";
 import { isErasure, recordsOf, startPosition, type Start, type StoredRecord } from "./records.js";
 import { RecordService, type ReadRequestSchema, type ReadResponse } from "./v1.js";
@@ -171,9 +171,6 @@ async function nextPage(nodes: Nodes, request: Request, attempts: Attempts): Pro
     const response = await nodes.call(RecordService.method.read, request, attempts);
     const lasting = response.errors.find(({ retriable }) => !retriable);
     if (lasting) throw fromDetail(lasting);
-    if (request.onlyKey && !response.onlyKey) {
-        throw new Unsupported("a node before version 0.5 cannot read the records of one key", "UNSUPPORTED");
-    }
     request.cursor = response.cursor;
     return response;
 }

@@ -6,7 +6,6 @@ import time
 
 import pytest
 from harness import Cluster, wait_for
-from harness.environment import TARGET
 
 from clients.histories import assert_once_and_in_order, numbered
 
@@ -98,25 +97,3 @@ def test_a_service_goes_on_soon_after_an_outage_of_80_seconds_and_stops_during_o
         for service in services:
             service.catch_up()
             service.judge()
-
-
-def test_a_node_of_version_0_5_serves_a_service_and_is_named_for_what_it_lacks(tmp_path, all_clients, drive):
-    binary = TARGET.absolute() / "released/76808cc4/highwater"
-    if not binary.exists():
-        pytest.skip("version 0.5.0 is not built: tests/released/build builds it")
-    with Cluster(tmp_path, 3, SETTINGS, binary=binary) as cluster:
-        services = [Service(cluster, client, drive) for client in all_clients]
-        play(services, lambda: None)
-        for client, service in zip(all_clients, services):
-            service.judge()
-            first = drive(cluster, client, "consume", client, f"{client}.stops", 300_000, 100)
-            first.wait_for("processed", 15)
-            done = first.terminate().lines("processed")
-            second = drive(cluster, client, "consume", client, f"{client}.stops", 300_000, 0)
-            wait_for("no record is skipped", lambda: {*done, *second.lines("processed")} == set(service.sent))
-            is_repeated = bool(set(done) & set(second.terminate().lines("processed")))
-            assert not is_repeated or "before version 0.6" in first.log(), client
-            cluster.run("topic create", keyed := f"{client}.keyed", "--config=keyed=true")
-            eraser = drive(cluster, client, "count", keyed)
-            eraser.feed([("ada", "erase")])
-            assert "version 0.6" in eraser.error()[1], client

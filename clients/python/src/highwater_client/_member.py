@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from time import monotonic
 
 from . import v1
-from ._errors import HighwaterError, InvalidRequest, RecordsLost, TransactionAborted, Unavailable, Unsupported, from_detail
+from ._errors import HighwaterError, InvalidRequest, RecordsLost, TransactionAborted, Unavailable, from_detail
 from ._nodes import Nodes, logger
 from ._records import Record, records_of
 from ._stop import Stop
@@ -22,7 +22,6 @@ _COMMIT_SECONDS = 1.0
 _STOP_GRACE_SECONDS = 0.4
 _LEAVE_SECONDS = 10.0
 _LOST_MEMBER = {"FENCED_MEMBER", "UNKNOWN_MEMBER"}
-_OLD_NODE = "a node before version 0.6 commits only whole pages"
 
 
 class Member:
@@ -35,7 +34,6 @@ class Member:
         self._commit_at = 0.0
         self._leaving: asyncio.Task[None] | None = None
         self._advancing = asyncio.Lock()
-        self._has_warned = False
         self._page: list[Record] = []
         self._committed = self._finished = self._handed_out = 0
 
@@ -83,8 +81,6 @@ class Member:
         except HighwaterError as error:
             if error.code in _LOST_MEMBER:
                 raise TransactionAborted(f"another member may have the consumed records: {error}", error.code) from None
-            if isinstance(error, InvalidRequest) and request.abandon:
-                raise Unsupported(f"{_OLD_NODE}: use one transaction for each of pages()", "UNSUPPORTED") from error
             raise
         return True
 
@@ -112,13 +108,9 @@ class Member:
         try:
             response: v1.CommitResponse = await self._nodes.call(request, timeout=math.inf)
         except HighwaterError as error:
-            if error.code in _LOST_MEMBER:
-                self._drop_page()
-            elif not (isinstance(error, InvalidRequest) and request.abandon):
+            if error.code not in _LOST_MEMBER:
                 raise
-            elif not self._has_warned:
-                self._has_warned = True
-                logger.warning("%s, so each page must be finished within one lease: upgrade it, or lower max_records", _OLD_NODE)
+            self._drop_page()
             return
         self._committed = self._finished
         if response.should_poll:
@@ -160,9 +152,7 @@ class Member:
                     self._drop_page()
                 request = self._commit_request(self._finished)
                 request.leave = request.abandon = True
-                response: v1.CommitResponse = await self._nodes.call(request, timeout=_LEAVE_SECONDS)
-            if self._committed < self._finished and not response.is_partial:
-                logger.warning("%s, so %d finished records will come again", _OLD_NODE, self._finished - self._committed)
+                await self._nodes.call(request, timeout=_LEAVE_SECONDS)
         except (HighwaterError, TimeoutError) as error:
             logger.warning(
                 "cannot leave group %s, so up to %d finished records may come again: %r",

@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator
 from time import monotonic
 
 from . import v1
-from ._errors import Unavailable, Unsupported, from_detail
+from ._errors import Unavailable, from_detail
 from ._nodes import MESSAGE_BYTES_MAX, Connections, Nodes
 from ._records import History, Page, Record, records_of
 
@@ -85,8 +85,6 @@ async def _next_page(nodes: Nodes, request: v1.ReadRequest, timeout: float | Non
     """Moves the request's cursor."""
     request.max_message_bytes = MESSAGE_BYTES_MAX
     response: v1.ReadResponse = await nodes.call(request, timeout=timeout, over=over)
-    if request.only_key and not response.only_key:
-        raise Unsupported("a node before version 0.5 cannot read one key: upgrade it", "UNSUPPORTED")
     for detail in response.errors:
         if not detail.retriable:
             raise from_detail(detail)

@@ -18,7 +18,7 @@ import grpc
 from google.protobuf.message import Message as Request
 
 from . import _reading, v1
-from ._errors import AlreadyExists, HighwaterError, KeyChanged, NotFound, Unsupported
+from ._errors import AlreadyExists, HighwaterError, KeyChanged, NotFound
 from ._member import POLL_WAIT_MS, Member
 from ._nodes import MESSAGE_BYTES_MAX, Nodes
 from ._profile import Profile
@@ -230,8 +230,6 @@ class Client(_Writes):
             except KeyChanged:
                 if monotonic() > deadline:
                     raise
-            except Unsupported as error:
-                raise Unsupported("erasing a key needs version 0.6 and its feature level on all nodes", error.code) from error
 
     async def watch(self, topic: str, keys: Iterable[Data], *, history: bool = False) -> AsyncGenerator[Record, None]:
         """Returns the newest record of each key, and then its newest whenever it changes. With `history`, returns every record."""
