@@ -486,7 +486,7 @@ type ListTopicsRequest struct {
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// The node waits for this metadata version before it responds. 0 means no wait.
 	MinMetadataVersion uint64 `protobuf:"varint,5,opt,name=min_metadata_version,json=minMetadataVersion,proto3" json:"min_metadata_version,omitempty"`
-	// List only topics whose names contain this text, in any case. Version 0.3 ignores it.
+	// List only topics whose names contain this text, in any case.
 	NameContains  string `protobuf:"bytes,6,opt,name=name_contains,json=nameContains,proto3" json:"name_contains,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2954,13 +2954,13 @@ type GetClusterStatusResponse struct {
 	// Nodes in the cluster that will become metadata voters but are not voters yet, ordered by id. Until then,
 	// the cluster tolerates fewer node failures than planned.
 	JoiningNodeIds []uint64 `protobuf:"varint,16,rep,packed,name=joining_node_ids,json=joiningNodeIds,proto3" json:"joining_node_ids,omitempty"`
-	// What the cluster moves by itself. Absent if the responding node has version 0.2.0 or an earlier one.
+	// What the cluster moves by itself.
 	Balancing *Balancing `protobuf:"bytes,17,opt,name=balancing,proto3" json:"balancing,omitempty"`
 	// Absent if the cluster has no bucket.
 	Backup *BackupStatus `protobuf:"bytes,18,opt,name=backup,proto3" json:"backup,omitempty"`
-	// The setting cluster.name, or a name that is generated from the id. Empty up to version 0.3.0.
+	// The setting cluster.name, or a name that is generated from the id.
 	ClusterName string `protobuf:"bytes,23,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
-	// Up to ten stored access rules that can never match, each with the reason.
+	// Up to ten stored access rules, users and quotas that can never match, each with the reason.
 	UnmatchableRules []string `protobuf:"bytes,24,rep,name=unmatchable_rules,json=unmatchableRules,proto3" json:"unmatchable_rules,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -3636,7 +3636,7 @@ type NodeReport struct {
 	// Some of the users as whom certificates with different subjects have logged in on the node.
 	SharedUsers []*SharedUser `protobuf:"bytes,16,rep,name=shared_users,json=sharedUsers,proto3" json:"shared_users,omitempty"`
 	// Newest feature level of the node's program. If it is above the node's "feature_level_supported", the setting
-	// "cluster.feature_level_max" holds the level back. 0 before version 0.6.0.
+	// "cluster.feature_level_max" holds the level back.
 	FeatureLevelNewest uint32 `protobuf:"varint,17,opt,name=feature_level_newest,json=featureLevelNewest,proto3" json:"feature_level_newest,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -3975,7 +3975,7 @@ type DescribeNodeResponse struct {
 	Progress *NodeProgress `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
 	// Metadata version that the response is based on.
 	MetadataVersion uint64 `protobuf:"varint,3,opt,name=metadata_version,json=metadataVersion,proto3" json:"metadata_version,omitempty"`
-	// Whether the node may stop now. Absent if the responding node has version 0.2.0 or an earlier one.
+	// Whether the node may stop now.
 	StopCheck     *StopCheck `protobuf:"bytes,4,opt,name=stop_check,json=stopCheck,proto3" json:"stop_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

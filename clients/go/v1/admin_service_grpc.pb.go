@@ -100,7 +100,7 @@ type AdminServiceClient interface {
 	DeleteRecords(ctx context.Context, in *DeleteRecordsRequest, opts ...grpc.CallOption) (*DeleteRecordsResponse, error)
 	// Erases all records of one key from a keyed topic, and leaves a tombstone with the header highwater-erased. When the
 	// call returns, a read of the key gets only that. The replicas and the bucket then remove the records on their own.
-	// Repeating the call is harmless if it has an expected_offset. Needs feature level 21.
+	// Repeating the call is harmless if it has an expected_offset.
 	EraseKey(ctx context.Context, in *EraseKeyRequest, opts ...grpc.CallOption) (*EraseKeyResponse, error)
 	// Lets all replicas of a partition compact it now, and erase the superseded records from all their files. Does not
 	// wait for them. Fails with INVALID_REQUEST unless the topic's cleanup.policy contains compact.
@@ -506,7 +506,7 @@ type AdminServiceServer interface {
 	DeleteRecords(context.Context, *DeleteRecordsRequest) (*DeleteRecordsResponse, error)
 	// Erases all records of one key from a keyed topic, and leaves a tombstone with the header highwater-erased. When the
 	// call returns, a read of the key gets only that. The replicas and the bucket then remove the records on their own.
-	// Repeating the call is harmless if it has an expected_offset. Needs feature level 21.
+	// Repeating the call is harmless if it has an expected_offset.
 	EraseKey(context.Context, *EraseKeyRequest) (*EraseKeyResponse, error)
 	// Lets all replicas of a partition compact it now, and erase the superseded records from all their files. Does not
 	// wait for them. Fails with INVALID_REQUEST unless the topic's cleanup.policy contains compact.

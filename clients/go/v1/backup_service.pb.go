@@ -32,7 +32,7 @@ type RestorePoint struct {
 	Number uint64 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	// It has everything that was acknowledged before this time, in milliseconds since 1970.
 	TakenAtMs int64 `protobuf:"varint,3,opt,name=taken_at_ms,json=takenAtMs,proto3" json:"taken_at_ms,omitempty"`
-	// The latest known name of the cluster that took it. Empty up to version 0.3.0.
+	// The latest known name of the cluster that took it. Empty in a point that version 0.3.0 has taken.
 	ClusterName   string `protobuf:"bytes,23,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1795,7 +1795,7 @@ type ListGroupsRequest struct {
 	// Empty for the first page. For each later page, the next_page_token of the previous response. The
 	// filters must stay the same.
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// List only groups whose names contain this text, in any case. Version 0.3 ignores it.
+	// List only groups whose names contain this text, in any case.
 	NameContains  string `protobuf:"bytes,4,opt,name=name_contains,json=nameContains,proto3" json:"name_contains,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

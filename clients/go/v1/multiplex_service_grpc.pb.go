@@ -29,7 +29,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
-// they cost the client and the node less CPU time than by themselves. Since version 0.6.
+// they cost the client and the node less CPU time than by themselves.
 type MultiplexServiceClient interface {
 	// Executes each call as the RecordService does, and answers it when it ends. Calls run concurrently and in any
 	// order, so send a write only after the answer to the one whose token it has.
@@ -66,7 +66,7 @@ type MultiplexService_MultiplexClient = grpc.BidiStreamingClient[MultiplexReques
 // for forward compatibility.
 //
 // For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
-// they cost the client and the node less CPU time than by themselves. Since version 0.6.
+// they cost the client and the node less CPU time than by themselves.
 type MultiplexServiceServer interface {
 	// Executes each call as the RecordService does, and answers it when it ends. Calls run concurrently and in any
 	// order, so send a write only after the answer to the one whose token it has.

@@ -344,7 +344,7 @@ type CreateQueueResponse struct {
 	IsNew bool `protobuf:"varint,1,opt,name=is_new,json=isNew,proto3" json:"is_new,omitempty"`
 	// Topic with the queue's messages. It has the same name as the queue if a topic can have this name.
 	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Whether the queue is ordered by key. Versions up to 0.3 ignore order_by, and never set this.
+	// Whether the queue is ordered by key.
 	IsOrdered     bool `protobuf:"varint,3,opt,name=is_ordered,json=isOrdered,proto3" json:"is_ordered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -658,7 +658,7 @@ type ListQueuesRequest struct {
 	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The next_page_token of the previous page. Empty for the first page.
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// List only queues whose names contain this text, in any case. Version 0.3 ignores it.
+	// List only queues whose names contain this text, in any case.
 	NameContains string `protobuf:"bytes,4,opt,name=name_contains,json=nameContains,proto3" json:"name_contains,omitempty"`
 	// Virtual host. Empty means "/".
 	VirtualHost string `protobuf:"bytes,5,opt,name=virtual_host,json=virtualHost,proto3" json:"virtual_host,omitempty"`
@@ -747,7 +747,7 @@ type ListQueuesResponse struct {
 	Queues []*Queue `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
 	// Token for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Repeats the virtual host of the request. Version 0.3 leaves it empty, because it has listed "/" instead.
+	// Repeats the virtual host of the request.
 	VirtualHost   string `protobuf:"bytes,3,opt,name=virtual_host,json=virtualHost,proto3" json:"virtual_host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

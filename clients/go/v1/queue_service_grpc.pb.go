@@ -60,9 +60,6 @@ const (
 // Every node accepts every call. While a queue has no leader, the response is LEADER_NOT_AVAILABLE or
 // NOT_LEADER, and the client retries. A failed call ends with a status; see ErrorDetail. UNKNOWN_QUEUE means
 // that the queue or its virtual host does not exist.
-//
-// Virtual hosts other than "/" exist only when no node runs version 0.3 any more. That version ignores the field
-// "virtual_host", so name a host only after it was created, or after ListQueues has repeated its name.
 type QueueServiceClient interface {
 	// Creates a queue. Does nothing if the queue exists with the same settings. If it has other settings, the
 	// call fails with INVALID_REQUEST.
@@ -371,9 +368,6 @@ func (c *queueServiceClient) ListBindings(ctx context.Context, in *ListBindingsR
 // Every node accepts every call. While a queue has no leader, the response is LEADER_NOT_AVAILABLE or
 // NOT_LEADER, and the client retries. A failed call ends with a status; see ErrorDetail. UNKNOWN_QUEUE means
 // that the queue or its virtual host does not exist.
-//
-// Virtual hosts other than "/" exist only when no node runs version 0.3 any more. That version ignores the field
-// "virtual_host", so name a host only after it was created, or after ListQueues has repeated its name.
 type QueueServiceServer interface {
 	// Creates a queue. Does nothing if the queue exists with the same settings. If it has other settings, the
 	// call fails with INVALID_REQUEST.

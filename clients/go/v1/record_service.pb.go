@@ -624,7 +624,7 @@ type ReadResponse struct {
 	// Number of offsets that cannot be read until an open transaction ends. They can hold acknowledged records. With
 	// "only_key", it is 0 unless the key has a record there.
 	HeldBack uint64 `protobuf:"varint,6,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
-	// Whether the node has left out the records of other keys. Versions before 0.5 ignore "only_key".
+	// Whether the node has left out the records of other keys.
 	OnlyKey       bool `protobuf:"varint,7,opt,name=only_key,json=onlyKey,proto3" json:"only_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -741,7 +741,7 @@ type PollRequest struct {
 	ClientId string `protobuf:"bytes,10,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// Name of a member that stays the same when its process restarts, and in all of its calls. A process that polls
 	// without a token takes over the partitions of the member with this name at once. The earlier process then fails
-	// with FENCED_INSTANCE, and must stop. Versions before 0.5 ignore the name.
+	// with FENCED_INSTANCE, and must stop.
 	InstanceId    string `protobuf:"bytes,11,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -978,8 +978,6 @@ type CommitRequest struct {
 	Abandon bool `protobuf:"varint,5,opt,name=abandon,proto3" json:"abandon,omitempty"`
 	// Commits only a part of the response: in each of these partitions, the records before the offset. The token stays
 	// valid. Without manual_commit, the next Poll still commits the rest.
-	//
-	// Always set "abandon" too. Versions before 0.6 ignore this field and the next, and would otherwise commit all records.
 	Offsets []*ProcessedOffset `protobuf:"bytes,6,rep,name=offsets,proto3" json:"offsets,omitempty"`
 	// Starts the member's lease again, for a response that takes long to process. Commits only "offsets".
 	Renew         bool `protobuf:"varint,7,opt,name=renew,proto3" json:"renew,omitempty"`
@@ -1133,7 +1131,7 @@ func (x *ProcessedOffset) GetOffset() int64 {
 // The offsets are durable on a majority of the replicas.
 type CommitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whether the node has committed only "offsets". Always false in versions before 0.6.
+	// Whether the node has committed only "offsets".
 	IsPartial bool `protobuf:"varint,1,opt,name=is_partial,json=isPartial,proto3" json:"is_partial,omitempty"`
 	// With "renew": the member's partitions have changed, and it should call Poll soon. If it has to give some up, it has
 	// one more lease for that, which cannot be renewed.
