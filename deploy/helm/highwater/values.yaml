@@ -1,5 +1,5 @@
 # `helm upgrade --reuse-values` ignores this file. So the templates treat a missing value like an empty one, and the
-# default of each value that chart 0.4.0 did not have is empty or false.
+# default of each value that the last released chart did not have is empty or false.
 
 # Image name, as your cluster pulls it.
 image: highwater
@@ -43,7 +43,7 @@ resources:
 #   strict      Two nodes never share a machine. A node without a machine of its own waits for one.
 #   even        Nodes share a machine only if there are fewer usable machines than nodes.
 #   preferred   Nodes also share a machine if the others have no room, or cannot reach the volume.
-# If empty: even, but a release that has preferred keeps it. That includes all releases of chart 0.4.0.
+# If empty: even, but a release that has preferred keeps it.
 spread: ""
 # Select the machines that the nodes and the Jobs run on.
 nodeSelector: {}
@@ -79,7 +79,7 @@ stopWaitSeconds: 300
 
 serviceAccount:
   # An existing account for the nodes and the Jobs. If empty, the chart creates one with the release's name for the
-  # nodes. A release of chart 0.4.0 keeps the account `default` until you set a name or annotations.
+  # nodes.
   name: ""
   # Annotations of the created account, such as a role for the bucket.
   #   eks.amazonaws.com/role-arn: arn:aws:iam::111122223333:role/highwater

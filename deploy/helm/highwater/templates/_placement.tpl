@@ -1,3 +1,18 @@
+{{/*
+A release that has `preferred` keeps it, because its volumes may be bound to one machine. Without a connection to the
+cluster, `lookup` finds nothing.
+*/}}
+{{- define "highwater.spread" -}}
+{{- $default := "even" }}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- range dig "spec" "template" "spec" "topologySpreadConstraints" list $installed }}
+  {{- if and (eq .topologyKey "kubernetes.io/hostname") (eq .whenUnsatisfiable "ScheduleAnyway") }}
+    {{- $default = "preferred" }}
+  {{- end }}
+{{- end }}
+{{- .Values.spread | default $default }}
+{{- end }}
+
 {{/* Spreads the nodes over machines and zones. */}}
 {{- define "highwater.placement" -}}
 {{- $spread := include "highwater.spread" . -}}

@@ -1,17 +1,5 @@
 {{/* What the pods of nodes and of Jobs have in common. */}}
 
-{{- define "highwater.tag" -}}
-{{ .Values.tag | default .Chart.AppVersion }}
-{{- end }}
-
-{{/*
-Not empty if the tag is a version below 0.5.0. Such an image lacks `node prepare-stop`, `cluster may-upgrade` and `apply`.
-`semverCompare` would fail on tags such as `latest`.
-*/}}
-{{- define "highwater.isOldImage" -}}
-{{- regexFind "^v?0\\.[0-4]([^0-9]|$)" (include "highwater.tag" .) }}
-{{- end }}
-
 {{- define "highwater.pod" -}}
 automountServiceAccountToken: false
 # A service called highwater would add variables such as HIGHWATER_PORT, which the node rejects as unknown settings.
@@ -41,7 +29,7 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 
 {{- define "highwater.container" -}}
-image: "{{ .Values.image }}:{{ include "highwater.tag" . }}"
+image: "{{ .Values.image }}:{{ .Values.tag | default .Chart.AppVersion }}"
 {{ include "highwater.restricted" . }}
 {{- end }}
 

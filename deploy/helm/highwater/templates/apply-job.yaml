@@ -61,8 +61,5 @@ spec:
               {{- end }}
 {{- end }}
 {{- if and (.Values.apply).files (int .Values.nodes) }}
-{{- if include "highwater.isOldImage" . }}
-{{- fail (printf "apply.files needs version 0.5.0 or later, but the tag is %s" .Values.tag) }}
-{{- end }}
 {{- include "highwater.merged" (list (include "highwater.applyJob" .) (.Values.merge).applyJob) }}
 {{- end }}

@@ -69,6 +69,6 @@ spec:
         {{- end }}
 {{- end }}
 {{- /* With 0 nodes, the whole cluster stops on purpose, and keeps its members. */}}
-{{- if and (int .Values.nodes) (not .Values.skipUpgradeCheck) (not (include "highwater.isOldImage" .)) }}
+{{- if and (int .Values.nodes) (not .Values.skipUpgradeCheck) }}
 {{- include "highwater.merged" (list (include "highwater.checkJob" .) (.Values.merge).checkJob) }}
 {{- end }}

@@ -12,6 +12,6 @@ automountServiceAccountToken: false
 {{- if and (.Values.serviceAccount).name (.Values.serviceAccount).annotations }}
 {{- fail "serviceAccount.annotations are for an account that the chart creates: remove them, or serviceAccount.name" }}
 {{- end }}
-{{- if include "highwater.createsAccount" . }}
+{{- if not (.Values.serviceAccount).name }}
 {{- include "highwater.merged" (list (include "highwater.serviceAccount" .) (.Values.merge).serviceAccount) }}
 {{- end }}

@@ -24,9 +24,7 @@ spec:
     spec:
       {{- include "highwater.pod" . | nindent 6 }}
       {{- include "highwater.placement" . | nindent 6 }}
-      {{- if or (.Values.serviceAccount).name (include "highwater.createsAccount" .) }}
       serviceAccountName: {{ (.Values.serviceAccount).name | default .Release.Name | quote }}
-      {{- end }}
       # Before a node stops, it takes a last checkpoint.
       terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 120 }}
       initContainers:
@@ -61,17 +59,12 @@ spec:
           lifecycle:
             preStop:
               exec:
-                {{- if include "highwater.isOldImage" . }}
-                command: [/highwater, node, may-stop, "--server=unix:/var/lib/highwater/admin.sock",
-                  --timeout={{ int .Values.stopWaitSeconds }}s]
-                {{- else }}
                 command:
                   - /highwater
                   - node
                   - prepare-stop
                   - --server=unix:/var/lib/highwater/admin.sock
                   - --timeout={{ int .Values.stopWaitSeconds }}s
-                {{- end }}
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 5

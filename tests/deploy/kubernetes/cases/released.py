@@ -1,15 +1,14 @@
-"""A release of chart 0.4.0 moves to today's chart."""
+"""A release of the last published chart moves to today's chart."""
 
-import ssl
 from pathlib import Path
 
 from cases import install
 from runner import checkout, readme
-from runner.checks import expect, expect_equal, output, until
+from runner.checks import expect, expect_equal, output
 from runner.release import Release
 from stand_in.cluster import ZONES
 
-IMAGE = f"{install.IMAGE}:0.4.0"
+IMAGE = f"{install.IMAGE}:{checkout.RELEASED_VERSION}"
 
 
 def release_on_one_machine_survives_the_upgrade(release: Release) -> None:
@@ -32,30 +31,23 @@ def release_on_one_machine_survives_the_upgrade(release: Release) -> None:
         release.wait_until_healthy()
         expect(not set(before.values()) & set(release.processes().values()), "a node has not restarted")
 
-        # Empty machines appear, but the volumes cannot move there. This upgrade gets the new defaults.
+        # Empty machines appear, but the volumes cannot move there. This upgrade gets the new defaults, and no `spread`.
         release.cluster.keep_only_machines(set(ZONES))
-        readme.follow("Releases of chart 0.4.0")
+        readme.VALUES.write_text(f"image: {install.IMAGE}\n{install.SHORT_PAUSES}")
+        readme.shell(readme.upgrade_command())
         output("kubectl", "delete", "pod", "highwater-3")
         release.wait_until_healthy()
         expect_equal(
             {(pod["spec"]["nodeName"], pod["spec"]["serviceAccountName"]) for pod in release.pods().values()},
-            {("machine-1", "default")},
+            {("machine-1", "highwater")},
             "machines and accounts",
         )
-        for pod in release.pods().values():
-            until("the node has the name of the clients' service", lambda: _has_client_name(pod["status"]["podIP"]))
     release.producer.verify()
 
 
-def _has_client_name(address: str) -> bool:
-    certificate = ssl.get_server_certificate((address, 7402))
-    return "DNS:highwater-client.default.svc" in output("openssl", "x509", "-noout", "-text", stdin=certificate)
-
-
 def _install_as_released(release: Release) -> None:
-    hosts = [f"highwater-{number}.highwater.default.svc" for number in (1, 2, 3)]
-    output(release.cluster.machines.images[IMAGE], "cluster", "prepare", *hosts)
-    files = [f"--from-file=highwater-secrets/{name}.toml" for name in ("node-1", "node-2", "node-3", "admin")]
-    output("kubectl", "create", "secret", "generic", "highwater-nodes", *files)
-    output("helm", "install", "highwater", checkout.released_chart(Path.cwd()), "--set", f"image={install.IMAGE}")
+    output(release.cluster.machines.images[IMAGE], "cluster", "prepare", "--kubernetes", "highwater.default")
+    output("kubectl", "apply", "--filename", "highwater-secrets/secret.yaml")
+    values = f"image={install.IMAGE},spread=preferred"
+    output("helm", "install", "highwater", checkout.released_chart(Path.cwd()), "--set", values)
     release.wait_until_healthy()

@@ -12,21 +12,34 @@ from runner.checkout import CHART
 from runner.checks import expect, expect_equal, output, refusal
 from stand_in.api import Object
 
-# Every value of chart 0.4.0.
+# Every value of the last published chart.
 RELEASED_VALUES: Object = {
     "image": "registry.example.com/highwater",
-    "tag": "0.4.0",
+    "tag": checkout.RELEASED_VERSION,
     "imagePullSecrets": ["login"],
     "nodes": 5,
     "secret": "files",
     "envSecret": "bucket",
     "storage": {"size": "1Ti", "className": "fast"},
     "stopWaitSeconds": 60,
-    "external": {"enabled": True, "type": "NodePort", "annotations": {"name": "node-NODE", "internal": True}},
+    "external": {
+        "enabled": True,
+        "type": "NodePort",
+        "annotations": {"name": "node-NODE", "internal": True},
+        "shared": {"enabled": True, "annotations": {"name": "all"}},
+    },
     "resources": {"limits": {"memory": "2Gi"}},
     "podAnnotations": {"prometheus.io/port": 7402},
     "nodeSelector": {"disk": "ssd"},
     "tolerations": [{"key": "storage", "operator": "Exists"}],
+    "settings": {"topic.partitions": 6},
+    "spread": "preferred",
+    "apply": {"files": {"shop.toml": "topics.orders = {}\n"}, "secret": "passwords", "allowDestructive": True},
+    "skipUpgradeCheck": True,
+    "serviceAccount": {"annotations": {"role": "bucket"}},
+    "omitUserIds": True,
+    "podMonitor": {"enabled": True, "secret": "scraper"},
+    "merge": {"statefulSet": {"spec": {"minReadySeconds": 5}}},
 }
 ALL_OBJECTS: Object = {
     "external": {"enabled": True, "shared": {"enabled": True}},
@@ -47,7 +60,6 @@ REFUSED: list[tuple[Object, str]] = [
     ({"settings": {"node.id": 1}}, "node.id"),
     ({"settings": {"http.api": True, "http": {"api": False}}}, "twice"),
     ({"apply": {"files": {"shop.yaml": ""}}}, "shop.yaml"),
-    ({"apply": {"files": {"shop.toml": ""}}, "tag": "0.4.0"}, "0.5.0"),
 ]
 
 
@@ -63,7 +75,7 @@ def play(folder: Path) -> None:
     _released_values_keep_their_meaning(folder)
     _containers_mount_only_the_keys_they_need()
     _copy_takes_one_file_and_the_authority(folder)
-    _old_images_get_no_new_commands()
+    _a_restart_is_checked_and_prepared()
     _no_selector_takes_a_job_for_a_node()
     _settings_become_variables()
     _merge_reaches_every_object()
@@ -79,18 +91,14 @@ def _released_values_keep_their_meaning(folder: Path) -> None:
     for values in ({}, RELEASED_VALUES):
         old, new = _render(values, released), _render(values)
         expect_equal(_render(values, reused), new, "objects with --reuse-values")
-        for name in old.keys() - {"StatefulSet/shop"}:
-            expect_equal(new[name]["spec"], old[name]["spec"], name)
+        expect_equal(new.keys(), old.keys(), "objects")
+        # Each upgrade creates its Jobs anew.
+        for name in old.keys() - {"StatefulSet/shop", "Job/shop-check", "Job/shop-apply"}:
+            expect_equal(new[name] | {"metadata": None}, old[name] | {"metadata": None}, name)
             expect_equal(new[name]["metadata"].get("annotations"), old[name]["metadata"].get("annotations"), name)
-        expect_equal(
-            {name for name in new.keys() - old.keys() if name.startswith("Service/")},
-            {"Service/shop-client"},
-            "new services",
-        )
         old_spec, new_spec = (objects["StatefulSet/shop"]["spec"] for objects in (old, new))
-        old_spec["volumeClaimTemplates"][0] |= {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
         expect_equal(new_spec | {"template": None}, old_spec | {"template": None}, "the StatefulSet's immutable fields")
-        for field in _pod(old).keys() - {"containers", "topologySpreadConstraints", "volumes"}:
+        for field in _pod(old).keys() - {"containers", "volumes"}:
             expect_equal(_pod(new)[field], _pod(old)[field], field)
         expect(all(volume in _pod(new)["volumes"] for volume in _pod(old)["volumes"]), "a volume has changed")
         for field in ("resources", "envFrom", "args"):
@@ -139,22 +147,14 @@ def _copy_takes_one_file_and_the_authority(folder: Path) -> None:
     expect("node-2.toml" in said, f"the refusal does not name the missing file: {said}")
 
 
-def _old_images_get_no_new_commands() -> None:
-    for tag, is_old in {
-        "0.4.0": True,
-        "v0.3.1-arm64": True,
-        "0.5.0-rc1": False,
-        "0.40.0": False,
-        "latest": False,
-    }.items():
-        objects = _render({"tag": tag})
-        hook = _pod(objects)["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
-        expect_equal(
-            hook[2:],
-            ["may-stop" if is_old else "prepare-stop", "--server=unix:/var/lib/highwater/admin.sock", "--timeout=300s"],
-            tag,
-        )
-        expect_equal("Job/shop-check" in objects, not is_old, f"a check with {tag}")
+def _a_restart_is_checked_and_prepared() -> None:
+    objects = _render({})
+    expect_equal(
+        _pod(objects)["containers"][0]["lifecycle"]["preStop"]["exec"]["command"][2:],
+        ["prepare-stop", "--server=unix:/var/lib/highwater/admin.sock", "--timeout=300s"],
+        "the stop hook",
+    )
+    expect("Job/shop-check" in objects, "an upgrade has no check")
 
 
 def _no_selector_takes_a_job_for_a_node() -> None:

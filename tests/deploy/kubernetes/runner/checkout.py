@@ -8,7 +8,8 @@ from runner.checks import output
 ROOT = Path(__file__).resolve().parents[4]
 CHART = ROOT / "deploy/helm/highwater"
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-RELEASED_COMMIT = "28f6119a"  # Version 0.4.0.
+RELEASED_COMMIT = "1283e284"
+RELEASED_VERSION = "0.6.0"
 RELEASED_BINARY = TARGET / "released" / RELEASED_COMMIT / "highwater"
 
 
