@@ -86,12 +86,11 @@ class Servers:
 
     def highwater_services(
         self, nodes: int, first_launcher: Sequence[object] = (), binary: Path | None = None, zones: Zones | None = None,
-        feature_level_max: int | None = None,
     ) -> Cluster:
         """Starts each node by itself, so that the command of node 1 can have a prefix, and each node can have a zone."""
         folder = self._cluster_folder(binary)
         # An earlier version may lack the API.
-        settings = {"http.api": None if binary else "true", "cluster.feature_level_max": feature_level_max}
+        settings = {"http.api": None if binary else "true"}
         cluster = harness.Cluster(folder, nodes, settings, binary=binary or self.programs / "highwater")
         self._clusters.append(cluster)
         cluster.prefixes[1] = first_launcher

@@ -13,7 +13,6 @@ from .bucket_requests import bucket_requests
 from .busy_partitions import bursts, busy_partitions, fanout, latencies
 from .churn import churn
 from .compaction import compaction
-from .direct_writes import direct_writes
 from .disturbances import disturbances
 from .failover import failover
 from .growth import growth
@@ -111,7 +110,7 @@ TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
     "busy-partitions": busy_partitions, "bursts": bursts, "latency": latencies, "fanout": fanout,
     "nats": nats, "queues": queues, "idle-queues": idle_queues, "compaction": compaction, "bucket": bucket,
     "bucket-requests": bucket_requests, "memory-limit": memory_limit, "limited-disks": limited_disks,
-    "direct-writes": direct_writes, "grpc": grpc_stubs, "python": python_package, "limited-disks-zstd": compressed,
+    "grpc": grpc_stubs, "python": python_package, "limited-disks-zstd": compressed,
 }
 WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "schemas": schemas,

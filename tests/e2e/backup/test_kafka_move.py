@@ -6,7 +6,7 @@ import re
 import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, ResourcePatternType, ResourceType
-from harness import Cluster, wait_for
+from harness import wait_for
 
 from backup.clients import consumer, producer, read, read_with_kafka, write
 
@@ -145,15 +145,6 @@ def test_verify_advises_deleting_the_folder_only_while_no_moved_topic_needs_it(d
     nodes.run(move(kafka, directory, "--finish --topics orders"))
     differences = nodes.attempt(move(kafka, directory, "--verify --topics later")).stderr
     assert "offset 0 differs" in differences and "delete the folder" not in differences
-
-
-def test_no_rule_moves_to_a_cluster_whose_upgrade_is_unfinished(directory, start, tmp_path):
-    kafka = start("")
-    kafka.create_topic("orders", 1)
-    kafka.run("acl add Group:interns write --topic orders --deny")
-    with Cluster(tmp_path / "held", 1, {"storage.url": directory.url, "cluster.feature_level_max": 19}) as held:
-        assert "finish the upgrade" in held.attempt(move(kafka, directory, "--finish")).stderr
-        assert re.search(r"ssl.principal.mapping.rules +LEGACY", held.run("cluster settings"))
 
 
 def test_a_consumer_that_has_not_committed_yet_holds_up_the_finish(directory, start):

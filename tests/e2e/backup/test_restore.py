@@ -467,7 +467,9 @@ def test_the_first_format_is_restored(directory, start):
         archive.extractall(directory.root)
     nodes = start(directory.url, HIGHWATER_GROUPS_OFFSETS_RETENTION="3650d")
     nodes.run("backup verify")
-    nodes.run("backup restore --yes")
+    for restore in ["backup restore --yes", "topic restore t --as again --from f7e0ff55-ceab-4a68-b26a-64f1066653d4"]:
+        done = nodes.attempt(restore)
+        assert done.returncode == 0 and "not a consistent cut" in done.stderr, done.stderr
     assert (read(nodes, "cold"), nodes.run("consume t --group g -n 1")) == (values(0, 1000), "second\n")
     assert channel(nodes).basic_get("jobs")[2] == b"waiting" and "ada" in nodes.run("user list")
 

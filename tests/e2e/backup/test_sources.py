@@ -86,16 +86,15 @@ def test_the_losses_of_another_cluster_leave_this_one_healthy(directory, start):
         assert nodes.backup()["lost_objects"] == []
 
 
-def test_a_newer_point_is_refused_and_an_older_one_comes_with_a_warning(directory, start):
-    old, new = start(directory.url, HIGHWATER_CLUSTER_FEATURE_LEVEL_MAX="18"), start(directory.url)
+def test_a_point_of_a_newer_level_is_refused_and_one_of_an_older_level_is_restored(directory, start):
+    old, new = start(directory.url, HIGHWATER_CLUSTER_FEATURE_LEVEL_MAX="21"), start(directory.url)
     back_up(new, "new", "cluster.name=new")
     restores = ["backup restore --yes", "topic restore orders --as again"]
     for restore in restores:
         assert "needs feature level" in old.attempt(f"{restore} --from new").stderr
     name, nodes = back_up(old, "old")["cluster_name"], start(directory.url)
     for restore in restores:
-        done = nodes.attempt(f"{restore} --from {name}")
-        assert done.returncode == 0 and "not a consistent cut" in done.stderr
+        nodes.run(f"{restore} --from {name}")
 
 
 @pytest.mark.parametrize("size", [1, 2])

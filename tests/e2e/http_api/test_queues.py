@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pika
-from harness import Cluster, DevCluster, wait_for
+from harness import DevCluster, wait_for
 
 from http_api.api import Api
 
@@ -65,18 +65,18 @@ def test_a_take_neither_waits_for_the_single_active_consumer_nor_stops_it(node, 
             api.post(f"{queue}/held/{message['receipt']}/ack")
 
 
-def test_below_the_feature_level_of_leases_the_node_holds_the_message(tmp_path):
-    with Cluster(tmp_path, 1, {"http.api": "true", "cluster.feature_level_max": 18}) as node:
-        api, queue = Api(node), "/queues/jobs"
-        api.wait_for_success("POST", "/queues", json={"name": "jobs"})
-        api.wait_for_success("POST", f"{queue}/message", data="task")
-        api.post(f"{queue}/held/{take(api, queue)['receipt']}/requeue")
-        receipt = take(api, queue)["receipt"]
-        assert "node 91" in api.refusal(421, "POST", f"{queue}/held/9{receipt}/ack")
-        assert "feature level" in api.refusal(409, "POST", f"{queue}/held/{receipt}/extend")
-        api.refusal(404, "POST", f"{queue}/held/nonsense/ack")
-        api.post(f"{queue}/held/{receipt}/ack")
-        assert counts(api, queue) == (0, 0)
+def test_the_node_holds_a_message_of_a_queue_with_a_single_active_consumer(node, api):
+    port, queue = node.ports["amqp"][0], "/queues/held-by-node"
+    with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", port)) as rabbit:
+        rabbit.channel().queue_declare("held-by-node", durable=True, arguments={"x-single-active-consumer": True})
+    api.wait_for_success("POST", f"{queue}/message", data="task")
+    api.post(f"{queue}/held/{take(api, queue)['receipt']}/requeue")
+    receipt = take(api, queue)["receipt"]
+    assert "node 91" in api.refusal(421, "POST", f"{queue}/held/9{receipt}/ack")
+    assert "single active consumer" in api.refusal(409, "POST", f"{queue}/held/{receipt}/extend")
+    api.refusal(404, "POST", f"{queue}/held/nonsense/ack")
+    api.post(f"{queue}/held/{receipt}/ack")
+    assert counts(api, queue) == (0, 0)
 
 
 def test_a_failed_message_is_tried_again_becomes_a_dead_letter_and_is_moved_back(api, queue):

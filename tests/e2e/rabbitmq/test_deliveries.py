@@ -4,9 +4,8 @@ import time
 
 import pika
 import pytest
-from harness import Cluster
 
-from rabbitmq.brokers import confirming, next_message
+from rabbitmq.brokers import next_message
 from rabbitmq.subscription import Subscription
 
 
@@ -17,13 +16,11 @@ def headers_after_a_return(channel, queue, arguments):
     return next_message(channel, queue)[1].headers
 
 
-def test_only_a_queue_that_counts_deliveries_adds_their_number(channel, connect, tmp_path):
+def test_only_a_queue_that_counts_deliveries_adds_their_number(channel):
     plain, counted = {"id": "7"}, {"id": "7", "x-delivery-count": 1}
     assert headers_after_a_return(channel, "classic", {}) == plain
     assert headers_after_a_return(channel, "quorum", {"x-queue-type": "quorum"}) == counted
     assert headers_after_a_return(channel, "limited", {"x-delivery-limit": 5}) == counted
-    with Cluster(tmp_path, 1, {"amqp.classic_delivery_count": "true"}) as earlier:
-        assert headers_after_a_return(confirming(connect(earlier)), "classic", {}) == counted
 
 
 @pytest.mark.quick

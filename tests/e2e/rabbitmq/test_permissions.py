@@ -10,10 +10,10 @@ from contextlib import closing, contextmanager
 import pika
 import pytest
 from confluent_kafka.admin import AdminClient
-from harness import PATIENCE_SECONDS, Cluster, wait_for
+from harness import PATIENCE_SECONDS, wait_for
 from pika.exceptions import AMQPConnectionError, ChannelClosedByBroker
 
-from rabbitmq.brokers import PASSWORD, Management, PasswordCluster, confirming, connection, drain, management, next_message, path
+from rabbitmq.brokers import PASSWORD, Management, PasswordCluster, confirming, connection, drain, next_message, path
 
 NUMBERS = itertools.count(1)
 
@@ -190,17 +190,6 @@ def test_a_pattern_in_pcres_syntax_works_in_a_permission_and_a_policy(node, shop
     assert node.admin.get(path("queues", shop, "new-jobs"), columns="policy") == {"policy": "short"}
     with refused("configure access"):
         channel.queue_declare("new/jobs", durable=True)
-
-
-def test_what_older_nodes_cannot_read_waits_for_the_feature_level(tmp_path):
-    with Cluster(tmp_path, 1, {"http.api": "true", "cluster.feature_level_max": 19}) as held:
-        api = management(held)
-        api.put("/users/admin", password=PASSWORD, tags="")
-        for pattern, is_accepted in [(r"^[\w.-]+$", True), (r"^[\w-.]+$", False)]:
-            body = {"pattern": pattern, "definition": {"max-length": 5}, "exchange": "x", "configure": "", "write": "", "read": pattern}
-            for kind in ["permissions", "topic-permissions", "policies", "operator-policies"]:
-                assert api.send("PUT", path(kind, "/", "admin"), json=body | {"apply-to": "queues"}).ok == is_accepted, kind
-        assert "level" in held.attempt("cluster set amqp.remote.guest.enable=true").stderr
 
 
 def test_only_an_impersonator_names_another_user(node, connect):

@@ -2,7 +2,8 @@
 
 import pika
 import pytest
-from harness import PATIENCE_SECONDS, Cluster, wait_for
+from harness import BINARY, PATIENCE_SECONDS, Cluster
+from harness.environment import TARGET
 from pika.exceptions import AMQPConnectionError, ChannelClosedByBroker, ConnectionClosedByBroker, UnroutableError
 
 from http_api.api import Api
@@ -214,7 +215,10 @@ def test_a_host_survives_a_crash_and_a_restore(directory, start, connect):
     check()
 
 
-def test_hosts_wait_for_their_feature_level_and_older_queues_stay_as_they_are(tmp_path, connect):
+def test_queues_that_were_stored_before_virtual_hosts_stay_as_they_are(tmp_path, connect):
+    binary = TARGET.absolute() / "released/814270e7/highwater"
+    if not binary.exists():
+        pytest.skip("version 0.3.0 is not built: tests/released/build builds it")
     # NServiceBus declares this stream at each start, to check RabbitMQ's version.
     older = {"nsb.v2.verify-stream-flag-enabled": {"x-queue-type": "stream"}, "jobs": {"x-queue-type": "quorum", "x-own": 1}}
 
@@ -224,14 +228,13 @@ def test_hosts_wait_for_their_feature_level_and_older_queues_stay_as_they_are(tm
             channel.queue_declare(name, durable=True, arguments=arguments)
         return channel
 
-    with Cluster(tmp_path, 1, {"http.api": "true", "cluster.feature_level_max": 18, "groups.shards": 1}) as node:
+    with Cluster(tmp_path, 1, {"http.api": "true", "groups.shards": 1}, binary=binary) as node:
         declare().basic_publish("", "jobs", "old")
-        assert "feature level" in management(node).send("PUT", "/vhosts/shop").text
+        node.stop()
+        node.binary = BINARY
+        node.start()
         refusal(connect, node, "shop")
         assert "no virtual host" in node.attempt("queue delete jobs --vhost shop").stderr
-        node.stop()
-        node.settings[1]["cluster.feature_level_max"] = None
-        node.start()
-        wait_for("the feature level has risen", lambda: management(node).send("PUT", "/vhosts/shop").ok)
+        management(node).put("/vhosts/shop")
         assert next_message(declare(), "jobs")[2] == b"old"
         assert node.json("queue describe jobs")["topic"] == "jobs"
