@@ -5,9 +5,8 @@
 groups:
   - name: highwater
     rules:
-      # While a node older than 0.6.0 has the same labels, the id is left out. It would split a cluster during its upgrade.
       - record: instance:highwater_cluster_info:max
-        expr: max by (job, namespace, cluster, instance, cluster_id) (highwater_cluster_info unless on (job, namespace, cluster) (highwater_controller unless on (job, namespace, cluster, instance) highwater_cluster_info))
+        expr: max by (job, namespace, cluster, instance, cluster_id) (highwater_cluster_info)
 
       # Each of these adds the id to a metric where it is known, and combines the nodes of a cluster.
       - record: cluster:highwater_cluster_partitions_without_leader:min
