@@ -53,7 +53,7 @@ impl Client {
     /// no host. The new client has its own connections. Cancel-safe.
     ///
     /// # Errors
-    /// Returns `UNKNOWN_QUEUE` if the host does not exist, `UNSUPPORTED` if a node is too old for virtual hosts, or
+    /// Returns `UNKNOWN_QUEUE` if the host does not exist, or
     /// another error if the cluster is unreachable.
     pub async fn in_virtual_host(&self, name: &str) -> Result<Self, ClientError> {
         let mut cluster = Cluster::new(&self.cluster.config)?;

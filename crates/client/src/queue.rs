@@ -17,7 +17,6 @@ use std::time::Duration;
 use highwater_proto::v1::{
     self, DescribeQueueRequest, InitQueueWriterRequest, PutMessagesRequest, TakeMessagesStart,
 };
-use highwater_types::ErrorCode;
 use highwater_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -274,8 +273,7 @@ fn program() -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-/// Returns the name of a virtual host for requests, once a node has confirmed that the host exists. Version 0.3 would
-/// serve these requests from `/`, but a cluster with a further host has no such node.
+/// Returns the name of a virtual host for requests, once a node has confirmed that the host exists.
 pub(crate) async fn checked_host(cluster: &Arc<Cluster>, name: &str) -> Result<String, ClientError> {
     if matches!(name, "" | "/") {
         return Ok(String::new());
@@ -285,12 +283,7 @@ pub(crate) async fn checked_host(cluster: &Arc<Cluster>, name: &str) -> Result<S
         let name_prefix = "-".repeat(usize::from(u8::MAX) + 1);
         let request =
             v1::ListQueuesRequest { virtual_host: name.to_owned(), name_prefix, ..Default::default() };
-        let listed = server.queues().list_queues(request).await?;
-        if listed.get_ref().virtual_host != name {
-            let message = "this node is too old for virtual hosts: finish the upgrade of all nodes";
-            return Err(v1::ErrorDetail::new(ErrorCode::Unsupported, message).into_status());
-        }
-        Ok(listed)
+        server.queues().list_queues(request).await
     };
     Ok(call_queue(cluster, call).await?.virtual_host)
 }

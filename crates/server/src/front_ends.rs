@@ -56,7 +56,6 @@ impl FrontEnds {
         connections: OpenConnections,
         config: &NodeConfig,
         tls: Option<highwater_tls::NodeTls>,
-        classic_delivery_count: bool,
         stopping: CancellationToken,
     ) -> Self {
         let (oidc, audience_claim) = (config.oidc.clone(), config.oidc_audience_claim.clone());
@@ -71,7 +70,6 @@ impl FrontEnds {
             gateway.clone(),
             forwarding.clone(),
             queues.clone(),
-            classic_delivery_count,
             stopping.clone(),
         );
         let management = Management::new(Arc::clone(&broker), engine.clone());

@@ -41,12 +41,11 @@ pub use self::config::{
 pub use self::embedded::EmbeddedNode;
 pub use self::error::{NodeFailure, ShutdownError, StartError};
 pub use self::listener::Listener;
-/// Earlier name of [`NodeEnvironment`], which released programs use.
-pub use self::node::NodeEnvironment as NodeParts;
 pub use self::node::{
     BeforeReady, Node, NodeCertificates, NodeData, NodeEnvironment, StartOptions, check_definitions,
     load_certificates, open_bucket, open_restore_bucket,
 };
+pub use highwater_broker::FEATURE_LEVEL_OLDEST;
 /// What a recovery appends to the log of a partition.
 pub use highwater_broker::PartitionCommand;
 pub use highwater_bucket::StorageUrl;
@@ -54,8 +53,6 @@ pub use highwater_bucket::StorageUrl;
 pub use highwater_consensus::{
     ConsensusError, LogSummary, Member, make_sole_voter, put_in_doubt, summarize_log,
 };
-/// Earlier names of [`LogSummary`] and [`summarize_log`], which released programs use.
-pub use highwater_consensus::{LogSummary as Standing, summarize_log as standing};
 pub use highwater_gateway::access::OidcConfig;
 pub use highwater_gateway::dial::Dial;
 pub use highwater_listener::connection::ClientStream;
@@ -83,7 +80,7 @@ pub async fn serve_grpc<IO: ClientStream>(
     let forwarded_bytes = MemoryPlan::of(&config).forwarded_bytes;
     let forwarding =
         Forwarding::new(node, Arc::new(|endpoint| endpoint.connect_lazy()), KnownNodes::new(), forwarded_bytes);
-    let grpc = FrontEnds::new(broker, forwarding, Default::default(), &config, None, false, stopping)
+    let grpc = FrontEnds::new(broker, forwarding, Default::default(), &config, None, stopping)
         .grpc(bootstrap, None)
         .await?;
     let incoming = incoming.map(|accepted| accepted.map(|io| Box::new(io) as Box<dyn ClientStream>));

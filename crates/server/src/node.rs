@@ -66,7 +66,8 @@ pub type BeforeReady = BoxFuture<'static, Result<(), Box<dyn Error + Send + Sync
 #[derive(Default)]
 #[non_exhaustive]
 pub struct StartOptions {
-    /// See [`Node::start_with_journal_dir`].
+    /// An existing directory for the journal. A journal that is still in the data directory is moved there, and the path
+    /// of the data directory moves it back. The start fails if the directory is in use, or belongs to other data.
     pub journal_dir: Option<PathBuf>,
     /// Runs once the node serves gRPC, unless it is read-only. The node becomes ready only afterwards, and an error ends
     /// the start.
@@ -78,8 +79,6 @@ pub struct StartOptions {
     pub shown_settings: Vec<(String, String)>,
     /// Returns the newest warnings and errors of the process, for the same command.
     pub recent_problems: Option<fn() -> Vec<String>>,
-    /// Whether classic queues add the header `x-delivery-count` too, unlike in RabbitMQ.
-    pub amqp_classic_delivery_count: bool,
 }
 
 /// A running node.
@@ -114,19 +113,7 @@ impl Node {
     /// # Errors
     /// Returns an error if the node cannot start. Any component that has already started is stopped.
     pub fn start(config: NodeConfig) -> BoxFuture<'static, Result<Self, StartError>> {
-        Self::start_with_journal_dir(config, None)
-    }
-
-    /// Like [`Node::start`], with the journal in `journal_dir`, which must exist. A journal that is still in the data
-    /// directory is moved there. The path of the data directory moves it back, and `None` is the same as [`Node::start`].
-    ///
-    /// # Errors
-    /// Also returns an error if the directory is missing, in use, or belongs to another data directory.
-    pub fn start_with_journal_dir(
-        config: NodeConfig,
-        journal_dir: Option<PathBuf>,
-    ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Self::start_with_options(config, StartOptions { journal_dir, ..StartOptions::default() })
+        Self::start_with_options(config, StartOptions::default())
     }
 
     /// Like [`Node::start`], with further options.

@@ -5,10 +5,6 @@ use std::path::Path;
 
 use highwater_house::{anchors, code_below, files_with_extension, inline_code, links, prose, root};
 
-/// Files and messages of released versions name these pages, which now only point to their successors.
-const LINKED_BY_RELEASES: [&str; 6] =
-    ["cli-json.md", "containers.md", "deploy.md", "guide.md", "memory.md", "monitoring.md"];
-
 #[test]
 fn every_link_between_documents_has_a_target() {
     let root = root();
@@ -40,17 +36,8 @@ fn every_page_is_in_the_index() {
     let index = docs.join("README.md");
     let listed = links(&fs::read_to_string(&index).expect("the index"));
     let mut missing = files_with_extension(&docs, "md");
-    missing.retain(|page| !LINKED_BY_RELEASES.iter().any(|name| docs.join(name) == *page));
     missing.retain(|page| *page != index && !listed.iter().any(|link| docs.join(&link.path) == *page));
     assert!(missing.is_empty(), "docs/README.md has no link to {missing:#?}");
-}
-
-#[test]
-fn the_pages_that_released_versions_name_still_lead_somewhere() {
-    for name in LINKED_BY_RELEASES {
-        let page = fs::read_to_string(root().join("docs").join(name)).unwrap_or_default();
-        assert!(!links(&page).is_empty(), "docs/{name} has no link");
-    }
 }
 
 #[test]

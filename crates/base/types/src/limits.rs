@@ -344,8 +344,6 @@ pub const GROUP_CALL_TIMEOUT_MS: u64 = 6_000;
 /// Maximum number of topics that a member can subscribe to. With the longest names, the records of the member and of
 /// its group still fit into one Raft entry.
 pub const GROUP_SUBSCRIPTION_TOPICS_MAX: usize = 30_000;
-/// The same, while the cluster may have nodes of version 0.2.0 or earlier.
-pub const GROUP_SUBSCRIPTION_TOPICS_MAX_IN_UPGRADE: usize = 1000;
 /// Maximum number of partitions for which a consumer group can have committed offsets. Large enough for all
 /// partitions of the cluster.
 pub const GROUP_OFFSETS_MAX: usize = PARTITIONS_PER_CLUSTER_MAX as usize;
@@ -363,8 +361,6 @@ pub const ISSUED_MEMBER_IDS_MAX: usize = GROUP_MEMBERS_MAX;
 /// returned for redelivery. Celery and Dramatiq hold all delayed tasks. If all these records return at once, they still
 /// fit into one Raft entry.
 pub const SHARE_WINDOW_RECORDS: usize = 1 << 20;
-/// The same, while the cluster may have nodes of version 0.2.0.
-pub const SHARE_WINDOW_RECORDS_IN_UPGRADE: usize = 16_384;
 /// Maximum number of records that are assigned to a consumer and that it has not received yet. Otherwise, the first
 /// consumer without a prefetch limit would keep a whole backlog from all others.
 pub const SHARE_UNRECEIVED_RECORDS_MAX: usize = 16_384;
@@ -448,7 +444,7 @@ pub const EXCHANGES_MAX: usize = 10_000;
 pub const QUEUES_MAX: usize = 20_000;
 /// Maximum number of policies. NServiceBus sets one for each queue.
 pub const POLICIES_MAX: usize = QUEUES_MAX;
-/// The same, while the cluster may have nodes without virtual hosts.
+/// The same, in stored commands from before virtual hosts.
 pub const POLICIES_MAX_IN_UPGRADE: usize = 256;
 /// Maximum number of virtual hosts. All of them share the limits for exchanges, queues, bindings and policies.
 pub const VIRTUAL_HOSTS_MAX: usize = 5000;

@@ -10,7 +10,3 @@ pub use units::{bytes, counted, span};
 
 /// Begins the error of a restore that waits for its check. The command line tells that from an outage by these words.
 pub const STILL_LISTING: &str = "the node is still listing the objects of the restore point";
-
-/// Ends each error about a feature that the cluster's feature level does not allow yet.
-pub const RAISE_FEATURE_LEVEL: &str = "upgrade all nodes, and remove cluster.feature_level_max where it holds the feature \
-                                       level; `highwater cluster status` names those nodes";

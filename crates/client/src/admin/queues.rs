@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_proto::v1::{
     AlterQueueRequest, CreateQueueRequest, DeletePolicyRequest, DeleteQueueRequest, DescribeQueueRequest,
-    DescribeQueueResponse, ErrorDetail, ImportMessagesRequest, ImportMessagesResponse, ListPoliciesRequest,
+    DescribeQueueResponse, ImportMessagesRequest, ImportMessagesResponse, ListPoliciesRequest,
     ListQueueSettingsRequest, ListQueuesRequest, PurgeQueueRequest, Queue, QueueLimit, QueueOverflow,
     QueuePolicy, QueueSettings, RedriveQueueRequest, RedriveQueueResponse, SetPolicyRequest,
 };
@@ -16,7 +16,7 @@ use super::Admin;
 use crate::connections::Server;
 use crate::error::ClientError;
 use crate::group::CoordinatorClient;
-use crate::queue::{call_queue, checked_host};
+use crate::queue::call_queue;
 
 /// A queue to create.
 ///
@@ -203,14 +203,8 @@ impl Admin {
     /// unreachable.
     pub async fn create_queue(&self, queue: impl Into<CreateQueueRequest>) -> Result<bool, ClientError> {
         let mut request: CreateQueueRequest = queue.into();
-        request.virtual_host = self.host_for(&request.virtual_host).await?;
-        let needs_order = !request.order_by.is_empty();
-        let created = call!(self, create_queue, request)?;
-        if needs_order && !created.is_ordered {
-            let message = "this node is too old for order per key: delete the queue, and create it again after the upgrade";
-            return Err(ErrorDetail::new(ErrorCode::Unsupported, message).into());
-        }
-        Ok(created.is_new)
+        request.virtual_host = self.host_for(&request.virtual_host);
+        Ok(call!(self, create_queue, request)?.is_new)
     }
 
     /// Changes the settings of a queue. Its messages and consumers stay.
@@ -222,7 +216,7 @@ impl Admin {
     /// unreachable.
     pub async fn alter_queue(&self, change: impl Into<AlterQueueRequest>) -> Result<(), ClientError> {
         let mut request: AlterQueueRequest = change.into();
-        request.virtual_host = self.host_for(&request.virtual_host).await?;
+        request.virtual_host = self.host_for(&request.virtual_host);
         call!(self, alter_queue, request).map(drop)
     }
 
@@ -294,11 +288,8 @@ impl Admin {
     }
 
     /// Returns the virtual host that a request names, or else that of the client.
-    async fn host_for(&self, named: &str) -> Result<String, ClientError> {
-        match named {
-            "" => Ok(self.cluster.virtual_host.clone()),
-            named => checked_host(&self.cluster, named).await,
-        }
+    fn host_for(&self, named: &str) -> String {
+        if named.is_empty() { &self.cluster.virtual_host } else { named }.to_owned()
     }
 
     async fn list_pages(&self, first: ListQueuesRequest) -> Result<Vec<Queue>, ClientError> {
@@ -377,7 +368,7 @@ impl Admin {
     /// # Errors
     /// Returns an error if the cluster rejects the policy or is unreachable.
     pub async fn set_policy(&self, policy: QueuePolicy) -> Result<(), ClientError> {
-        let policy = QueuePolicy { virtual_host: self.host_for(&policy.virtual_host).await?, ..policy };
+        let policy = QueuePolicy { virtual_host: self.host_for(&policy.virtual_host), ..policy };
         call!(self, set_policy, SetPolicyRequest { policy: Some(policy) }).map(drop)
     }
 

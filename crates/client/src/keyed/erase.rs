@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_proto::v1::{EraseKeyRequest, ErrorDetail};
+use highwater_proto::v1::EraseKeyRequest;
 use highwater_types::{ErrorCode, Offset, PartitionIndex};
 use tokio::time::Instant;
-use tonic::Code;
 
 use super::KeyedTopic;
 use crate::connections::Server;
@@ -56,10 +55,6 @@ impl KeyedTopic {
                     if Instant::now() >= deadline {
                         return Err(ClientError::Conflict { since, detail });
                     }
-                }
-                Err(ClientError::Refused { code: Code::Unimplemented, .. }) => {
-                    let message = "a node before version 0.6 cannot erase a key: upgrade all nodes";
-                    return Err(ErrorDetail::new(ErrorCode::Unsupported, message).into());
                 }
                 Err(error) => return Err(error),
             }

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_proto::v1::{ErrorDetail, ReadRequest, ReadResponse, StoredRecord};
+use highwater_proto::v1::{ReadRequest, ReadResponse, StoredRecord};
 use highwater_records::{Header, Record};
 use highwater_types::limits::GRPC_MESSAGE_BYTES_MAX;
-use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs};
+use highwater_types::{Offset, PartitionIndex, TimestampMs};
 
 use super::KeyedTopic;
 use crate::connections::Server;
@@ -115,12 +115,8 @@ impl KeyWatch {
             async move { server.records().read(request).await }
         };
         let wait = Duration::from_millis(self.request.wait_ms.into());
-        let ReadResponse { records, cursor, is_at_end, next_offsets, held_back, only_key, .. } =
+        let ReadResponse { records, cursor, is_at_end, next_offsets, held_back, .. } =
             self.topic.call(self.partition, wait, call).await.result?;
-        if !only_key {
-            let message = "the node cannot read single keys: upgrade it to version 0.5 or later";
-            return Err(ErrorDetail::new(ErrorCode::Unsupported, message).into());
-        }
         let next_offset = next_offsets.into_values().next().map(Offset);
         let next_offset =
             next_offset.ok_or_else(|| self.topic.shared.cluster.protocol("a page without a position"))?;

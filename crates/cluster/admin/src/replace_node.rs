@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use highwater_controller::{FeatureLevel, MetadataCommand, NodeRecord, codec};
+use highwater_controller::{MetadataCommand, NodeRecord, codec};
 use highwater_node_runtime::cluster::{CLIENT_LISTENER, find_node};
 use highwater_node_runtime::error::BrokerError;
 use highwater_types::{ClusterId, ErrorCode, Incarnation, NodeId};
@@ -53,8 +53,7 @@ impl Admin {
             );
             return Err(BrokerError::new(ErrorCode::NodeRemoved, message));
         }
-        // Below this level, an operator has no way to consent.
-        if known.may_be_replaced || !image.has_level(FeatureLevel::SELF_CARE) {
+        if known.may_be_replaced {
             return Ok(());
         }
         let needing = partitions_needing(&self.collect_reports().await, id);

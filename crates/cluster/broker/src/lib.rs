@@ -89,3 +89,5 @@ pub use topics::{
 
 /// Newest feature level supported by this build.
 pub const FEATURE_LEVEL_NEWEST: u32 = highwater_controller::FeatureLevel::NEWEST.0;
+/// Oldest feature level at which this build serves clients.
+pub const FEATURE_LEVEL_OLDEST: u32 = highwater_controller::FeatureLevel::OLDEST_SERVED.0;

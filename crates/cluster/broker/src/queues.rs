@@ -230,16 +230,6 @@ impl Queues {
         with_topic(&image, image.hosts().queue_of_topic(topic)?)
     }
 
-    /// Returns whether all coordinators keep stranded dead letters, and apply delivery limits when messages return.
-    pub fn can_strand(&self) -> bool {
-        self.cluster.image().has_level(FeatureLevel::RABBITMQ_PARITY)
-    }
-
-    /// Returns whether all nodes know the tokens of `PutMessages`.
-    pub fn has_writers(&self) -> bool {
-        self.cluster.image().has_level(FeatureLevel::WRITER_TOKENS_2)
-    }
-
     /// Returns whether compaction removes records from the topic that stores a queue's messages.
     pub fn is_compacted(&self, topic: TopicId) -> bool {
         self.cluster.image().topic(topic).is_some_and(|topic| topic.config.cleanup_policy.compacts())

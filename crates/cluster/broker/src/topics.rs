@@ -137,9 +137,7 @@ impl Topics {
     /// Keeps the balancer away from new partitions whose nodes a client has chosen.
     async fn pin(&self, topic: TopicId, first: u32) {
         let pin = MetadataCommand::PinPartitions { topic, first: PartitionIndex(first), is_pinned: true };
-        if self.cluster.image().has_level(FeatureLevel::SELF_CARE)
-            && let Err(error) = self.cluster.propose(&pin).await
-        {
+        if let Err(error) = self.cluster.propose(&pin).await {
             tracing::warn!(%topic, %error, "new partitions were not pinned to their nodes, so the balancer may move them");
         }
     }

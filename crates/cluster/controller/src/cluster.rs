@@ -130,7 +130,10 @@ impl FeatureLevel {
     /// build rejects it.
     /// This value must never change.
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
-    /// Newest level supported by this build. All older levels are supported as well. A released level never gains a
+    /// The level of the last release. A node serves no client below it, and its metadata leader raises an older cluster to
+    /// it. Only the metadata's own decisions therefore check for a lower level, because a start replays stored commands.
+    pub const OLDEST_SERVED: Self = Self::KEY_ERASURE;
+    /// Newest level supported by this build. It can replay all older levels. A released level never gains a
     /// feature, because released nodes claim to support it. `tests/released/feature-levels.txt` lists those levels.
     pub const NEWEST: Self = Self::HOST_UPDATES;
 

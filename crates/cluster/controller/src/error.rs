@@ -6,7 +6,6 @@ use std::time::{Duration, UNIX_EPOCH};
 use highwater_access::AccountError;
 use highwater_routing::RoutingError;
 use highwater_types::limits::PARTITIONS_PER_TOPIC_MAX;
-use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{
     ClusterId, ConfigError, ErrorCode, Incarnation, NodeId, PartitionId, PartitionIndex, PointNumber,
     TimestampMs, TopicId, TopicName, TopicNameError,
@@ -34,7 +33,10 @@ pub enum MetadataError {
         actual: ClusterId,
     },
     /// The node's build does not support the cluster's feature level.
-    #[error("node {node} knows feature levels up to {newest}; the cluster uses level {required}")]
+    #[error(
+        "node {node} knows feature levels up to {newest}; the cluster uses level {required}: start this node with the \
+         version of the others"
+    )]
     NodeTooOld {
         /// Node that tried to register.
         node: NodeId,
@@ -112,7 +114,11 @@ pub enum MetadataError {
         node: NodeId,
     },
     /// The command requires a higher feature level than the cluster has.
-    #[error("this needs feature level {required}, and the cluster uses level {current}: {RAISE_FEATURE_LEVEL}")]
+    #[error(
+        "this needs feature level {required}, and the cluster uses level {current}: upgrade all nodes, and remove cluster.feature_level_max \
+         where it holds the feature level; \
+         `highwater cluster status` names those nodes"
+    )]
     FeatureLevelTooLow {
         /// Level required by the command.
         required: FeatureLevel,

@@ -23,7 +23,12 @@ fn a_node_of_another_cluster_or_an_old_build_cannot_register() {
     let old = MetadataCommand::RegisterNode { cluster: cluster_id(), node: old };
     let refused = refuse(&mut state, &old).to_string();
     let level = FeatureLevel::NEWEST;
-    assert_eq!(refused, format!("node 4 knows feature levels up to 1; the cluster uses level {level}"));
+    assert_eq!(
+        refused,
+        format!(
+            "node 4 knows feature levels up to 1; the cluster uses level {level}: start this node with the version of the others"
+        )
+    );
     assert_eq!(refuse(&mut state, &register(0)), MetadataError::NodeIdZero);
 }
 

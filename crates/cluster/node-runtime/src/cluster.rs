@@ -269,7 +269,7 @@ fn own_registration(options: &BrokerOptions) -> NodeRegistration {
         incarnation: options.incarnation,
         addresses: addresses.gather(),
         rack: options.rack.clone(),
-        feature_level_newest: level_max.clamp(FeatureLevel::ONE_NODE, FeatureLevel::NEWEST),
+        feature_level_newest: level_max.clamp(FeatureLevel::OLDEST_SERVED, FeatureLevel::NEWEST),
         registered_at: TimestampMs::NONE,
     }
 }

@@ -10,13 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_controller::FeatureLevel;
 use highwater_group_coordinator::ClientConnection;
 use highwater_transactions::{Action, Answer, Call, DecodeError, Enlist, Producer, Request, SHARDS_MAX};
 use highwater_types::dynamic_settings::TRANSACTION_TIMEOUT_MAX;
 use highwater_types::limits::TRANSACTIONAL_ID_BYTES_MAX;
 use highwater_types::topic_name::GROUPS_TOPIC;
-use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{
     Durability, ErrorCode, NodeId, PartitionId, PartitionIndex, PauseToken, TopicId, TransactionNumber,
 };
@@ -200,12 +198,6 @@ impl Transactions {
                 "a transactional id has 1 to {TRANSACTIONAL_ID_BYTES_MAX} bytes, not {}",
                 id.len()
             )));
-        }
-        if !self.cluster.image().has_level(FeatureLevel::TRANSACTIONS) {
-            return Err(BrokerError::new(
-                ErrorCode::Unsupported,
-                format!("transactions need a higher feature level: {RAISE_FEATURE_LEVEL}"),
-            ));
         }
         let index = crc32c::crc32c(id.as_bytes()).checked_rem(self.shard_count()).ok_or_else(no_coordinator)?;
         self.shard(PartitionIndex(index))

@@ -15,13 +15,11 @@
 //! | `watch_disk` | a full disk, and the space that is reserved for it |
 //! | `watch_machine` | stalls of the workers, and the log lines about a disk, clock or link that half works |
 //! | `checkpoints` | checkpoint scheduling |
-//! | `allow_journal_formats` | the journal's format, which follows the feature level |
 //! | `repair_corrupt_segments`, [`scrub`] | detection and repair of corrupt segments |
 //!
 //! Each task owns only the components it needs. Tasks never call each other. They communicate through the
 //! metadata and the state of the replicas.
 
-mod allow_journal_formats;
 mod balance_leaders;
 mod changed_topics;
 mod checkpoints;
@@ -120,8 +118,9 @@ impl Upkeep {
         let mut tasks = Vec::new();
         if !is_read_only {
             let (cluster, host) = (Arc::clone(&self.cluster), Arc::clone(self.replicas.host()));
-            let formats = allow_journal_formats::allow_journal_formats(Arc::clone(&cluster), Arc::clone(&host));
-            tasks.push(tokio::spawn(self.until_stopped(formats)));
+            host.store().allow_journal_compression();
+            host.store().allow_direct_writes();
+            host.store().allow_checkpoint_compression();
             let throttle = throttle_replication::throttle_replication(cluster, host, catch_up_bytes_per_second);
             tasks.push(tokio::spawn(self.until_stopped(throttle)));
             tasks.push(tokio::spawn(self.connect_to_nodes()));

@@ -106,8 +106,8 @@ pub enum PeerError {
     },
     /// The two nodes have no protocol version in common.
     #[error(
-        "the peer supports inter-node protocol versions {min} to {max}, but this node supports {ours_min} to \
-         {ours_max}"
+        "the versions of the nodes are too far apart (inter-node protocols {min} to {max}, and {ours_min} to {ours_max}): \
+         stop all nodes and start them with the newer version, or upgrade one release at a time"
     )]
     Version {
         /// Oldest version supported by the peer.

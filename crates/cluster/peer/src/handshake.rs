@@ -47,14 +47,14 @@ pub(crate) struct Rejected {
 }
 
 /// Performs the dialer's side of the handshake. On success, the peer is node `to` of this cluster and is
-/// admitted. Also returns the protocol version of the connection.
+/// admitted.
 pub(crate) async fn dial<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     reader: &mut FrameReader<R>,
     writer: &mut W,
     local: Local<'_>,
     to: NodeId,
     lane: Lane,
-) -> Result<(PeerIdentity, u32), PeerError> {
+) -> Result<PeerIdentity, PeerError> {
     let hello = wire::Hello {
         version_min: VERSION_MIN,
         version_max: VERSION_MAX,
@@ -69,7 +69,7 @@ pub(crate) async fn dial<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
             Err(PeerError::Refused { code, reason })
         }
         HelloReply::Welcome(welcome) => {
-            let version = common_version(welcome.version, welcome.version)?;
+            common_version(welcome.version, welcome.version)?;
             let peer = identity(welcome.identity)?;
             check_certificate(local, &peer)?;
             same_cluster(local, &peer)?;
@@ -77,7 +77,7 @@ pub(crate) async fn dial<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
                 return Err(PeerError::OtherNode { expected: to, found: peer.node });
             }
             local.admission.check(&peer)?;
-            Ok((peer, version))
+            Ok(peer)
         }
     }
 }

@@ -21,7 +21,7 @@ pub enum Lane {
     Bulk,
     /// Pings, which prove that a node is alive. Other messages must not delay them.
     Liveness,
-    /// Appends with few bytes, so that a quiet partition does not wait for a busy one. An older node gets them as `Bulk`.
+    /// Appends with few bytes, so that a quiet partition does not wait for a busy one.
     SmallAppends,
 }
 

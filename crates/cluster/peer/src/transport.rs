@@ -8,7 +8,6 @@ mod pending_call;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -20,7 +19,6 @@ use crate::dialer::Dialer;
 use crate::identity::{PeerIdentity, PeerOptions};
 use crate::lane::Lane;
 use crate::request::{Reply, Request};
-use crate::wire::VERSION_SMALL_APPENDS;
 use append_lanes::AppendLanes;
 use link::{Context, Link};
 use log_reachability::Reachability;
@@ -37,8 +35,6 @@ pub struct PeerTransport {
 struct Peer {
     address: Arc<str>,
     links: [Arc<Link>; Lane::ALL.len()],
-    /// The links keep it up to date.
-    version: Arc<AtomicU32>,
     appends: AppendLanes,
 }
 
@@ -57,14 +53,14 @@ impl PeerTransport {
             return;
         }
         let address: Arc<str> = address.into();
-        let (reachability, version) = (Arc::new(Reachability::default()), Arc::<AtomicU32>::default());
+        let reachability = Arc::new(Reachability::default());
         let link = |lane| {
             let (context, address) = (Arc::clone(&self.context), Arc::clone(&address));
-            Link::new(context, node, lane, address, Arc::clone(&reachability), Arc::clone(&version))
+            Link::new(context, node, lane, address, Arc::clone(&reachability))
         };
         let links = Lane::ALL.map(link);
         if let Some(before) =
-            peers.insert(node, Arc::new(Peer { address, links, version, appends: AppendLanes::default() }))
+            peers.insert(node, Arc::new(Peer { address, links, appends: AppendLanes::default() }))
         {
             before.close();
         }
@@ -86,8 +82,7 @@ impl PeerTransport {
     /// node.
     fn check_lanes(&self, node: NodeId) -> Result<(), TransportError> {
         let Some(peer) = self.peers.read().get(&node).cloned() else { return Ok(()) };
-        let down_for =
-            peer.links.iter().filter(|link| peer.has(link.lane)).map(Link::redial).max().unwrap_or_default();
+        let down_for = peer.links.iter().map(Link::redial).max().unwrap_or_default();
         if down_for.min(peer.links[Lane::Liveness.index()].up_for()) < LANE_DOWN_MAX {
             return Ok(());
         }
@@ -101,7 +96,7 @@ impl PeerTransport {
         let Some(peer) = self.peers.read().get(&node).cloned() else {
             return Err(TransportError::Unreachable { node, reason: "its address is not known".to_owned() });
         };
-        let lane = Some(Lane::of(&request)).filter(|lane| peer.has(*lane)).unwrap_or(Lane::Bulk);
+        let lane = Lane::of(&request);
         let append = match &request {
             Request::Replica { group, request: PeerRequest::AppendEntries(_), .. } if lane.has_entries() => {
                 Some(peer.appends.begin(*group, lane))
@@ -141,11 +136,6 @@ fn mismatch(node: NodeId) -> TransportError {
 }
 
 impl Peer {
-    /// A node can also go back to an older version.
-    fn has(&self, lane: Lane) -> bool {
-        lane != Lane::SmallAppends || self.version.load(Relaxed) >= VERSION_SMALL_APPENDS
-    }
-
     fn close(&self) {
         self.links.iter().for_each(|link| link.close());
     }

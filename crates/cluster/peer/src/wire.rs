@@ -17,12 +17,10 @@
 use bytes::Bytes;
 use prost::{Enumeration, Message, Oneof};
 
-/// Oldest protocol version supported by this build.
-pub(crate) const VERSION_MIN: u32 = 1;
-/// The first version with a lane for small appends.
-pub(crate) const VERSION_SMALL_APPENDS: u32 = 2;
-/// Newest protocol version supported by this build.
-pub(crate) const VERSION_MAX: u32 = 2;
+/// Oldest protocol version supported by this build: that of the last release.
+pub(crate) const VERSION_MIN: u32 = 2;
+/// Newest protocol version supported by this build. Each release has its own, so that a later one can shut it out.
+pub(crate) const VERSION_MAX: u32 = 3;
 
 /// Opens a connection. Identical in all protocol versions.
 #[derive(Clone, PartialEq, Message)]

@@ -179,7 +179,7 @@ async fn a_frame_cut_anywhere_fails_its_call_and_the_next_call_succeeds() {
 #[tokio::test(start_paused = true)]
 async fn a_dropped_call_is_not_sent() {
     let pair = Pair::new();
-    pair.call(group(1), append(1, 10)).await.unwrap();
+    pair.call(group(1), append(1, 20_000)).await.unwrap();
     pair.network.valve(0).freeze();
     let deadline = Duration::from_millis(100);
     // The first request is already being written when its call is dropped.

@@ -9,12 +9,19 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use crate::support::messages::{append, group, heartbeat, snapshot};
 use crate::support::{PATIENCE, Pair};
 
-/// Returns the bytes that a node sends on its bulk lane for an append and a two-chunk snapshot.
+/// Returns the bytes of a bulk lane with an append and a two-chunk snapshot. The append is a small one from its own lane,
+/// because the tests visit each byte.
 async fn recorded(limits: PeerLimits) -> Vec<u8> {
     let pair = Pair::with(limits, Default::default());
     pair.call(group(1), append(1, 5)).await.unwrap();
     pair.call(group(1), snapshot(limits.chunk_bytes + 1)).await.unwrap();
-    pair.network.valve(0).written()
+    let (small, bulk) = (pair.network.valve(0).written(), pair.network.valve(1).written());
+    let (hello, snapshot) = bulk.split_at(hello_len(&bulk));
+    [hello, &small[hello_len(&small)..], snapshot].concat()
+}
+
+fn hello_len(bytes: &[u8]) -> usize {
+    28 + u32::from_le_bytes(bytes[8..12].try_into().unwrap()) as usize
 }
 
 /// Sends `bytes` to the server and returns everything it writes before closing the connection.
@@ -71,7 +78,7 @@ async fn silent_and_foreign_connections_are_closed() {
 #[tokio::test(start_paused = true)]
 async fn a_frame_of_an_unknown_kind_gets_an_error_and_the_connection_continues() {
     let mut bytes = recorded(PeerLimits::default()).await;
-    let hello_len = 28 + u32::from_le_bytes(bytes[8..12].try_into().unwrap()) as usize;
+    let hello_len = hello_len(&bytes);
     // The frame after the hello is the append. Change its kind and update its checksum, which covers the header
     // and meta.
     let meta_len = u32::from_le_bytes(bytes[hello_len + 8..hello_len + 12].try_into().unwrap()) as usize;

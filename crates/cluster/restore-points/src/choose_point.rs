@@ -1,10 +1,8 @@
 //! Lists the restore points in the bucket, and finds the one that an operator means.
 
 use futures_util::future::BoxFuture;
-use highwater_controller::FeatureLevel;
 use highwater_node_runtime::error::BrokerError;
-use highwater_types::wording::RAISE_FEATURE_LEVEL;
-use highwater_types::{ClusterId, ErrorCode, PointNumber, RestorePointId, TimestampMs};
+use highwater_types::{ClusterId, PointNumber, RestorePointId, TimestampMs};
 
 use super::Backups;
 use super::cluster_names::offer;
@@ -136,10 +134,6 @@ impl Backups {
     /// Gives an operator an error that is not worth a retry.
     pub(crate) fn require_bucket(&self) -> Result<(), BrokerError> {
         self.archive().map_err(|error| BrokerError::invalid_request(error.to_string()))?;
-        if !self.cluster.image().has_level(FeatureLevel::BUCKET) {
-            let message = format!("backups need a higher feature level: {RAISE_FEATURE_LEVEL}");
-            return Err(BrokerError::new(ErrorCode::Unsupported, message));
-        }
         Ok(())
     }
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_archive::Step;
-use highwater_controller::{FeatureLevel, MetadataImage};
+use highwater_controller::MetadataImage;
 use highwater_node_runtime::error::BrokerError;
 use highwater_types::topic_name::SCHEMAS_TOPIC;
 use highwater_types::{Gather as _, TopicId};
@@ -44,11 +44,8 @@ impl Backups {
         let before = self.cluster.image();
         let held = self.gather(Step::Hold, partitions_of(&before)).await?;
         // If a participant is down, a pause would only delay the commits of others.
-        let had_markers = self.wait_for_markers().await;
-        if !had_markers || !before.has_level(FeatureLevel::BUCKET_FORMAT_2) {
-            let mut cut = self.read_cluster(&before, held).await?;
-            cut.has_markers &= had_markers;
-            return Ok(cut);
+        if !self.wait_for_markers().await {
+            return Ok(Cut { has_markers: false, ..self.read_cluster(&before, held).await? });
         }
         // A pause ends by itself, so that commits survive the loss of this node. A cut that was too slow gets a longer one.
         for pause in PAUSES {
@@ -90,12 +87,10 @@ impl Backups {
         new.retain(|id, _| before.partition(*id).is_none());
         partitions.append(&mut self.gather(Step::Hold, new).await?);
         partitions.retain(|id, _| image.partition(*id).is_some());
-        if before.has_level(FeatureLevel::BUCKET_FORMAT_2) {
-            // A schema is registered before its records are written, so the later end has all that they need (SR3).
-            let registry = partitions.extract_if(.., |id, _| Some(id.topic) == registry_of(&image)).gather();
-            partitions = self.gather(Step::Cut, partitions).await?;
-            partitions.append(&mut self.gather(Step::Cut, registry).await?);
-        }
+        // A schema is registered before its records are written, so the later end has all that they need (SR3).
+        let registry = partitions.extract_if(.., |id, _| Some(id.topic) == registry_of(&image)).gather();
+        partitions = self.gather(Step::Cut, partitions).await?;
+        partitions.append(&mut self.gather(Step::Cut, registry).await?);
         let now = self.cluster.image();
         if now.backup().restored_from != before.backup().restored_from || shards_of(&now) != shards_of(before) {
             return Err(unavailable("the cluster's groups were created meanwhile"));

@@ -39,7 +39,7 @@ impl Backups {
     /// Leaves proof that this history has gone on, which every earlier copy of the disks will find.
     pub(crate) async fn stamp(&self) -> Result<(), BrokerError> {
         let last = self.recorded_stamp();
-        if self.has_format_2() && self.check_folder().await? == Folder::Own {
+        if self.check_folder().await? == Folder::Own {
             // Another history may put the same number meanwhile, so the folder is checked again afterwards.
             self.record_stamp_after(last).await?;
             self.check_folder().await?;

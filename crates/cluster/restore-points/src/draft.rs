@@ -63,7 +63,7 @@ impl Backups {
         let Ok(archive) = self.archive() else { return };
         let began = Instant::now();
         let is_too_early = draft.next_save.is_some_and(|next_save| began < next_save);
-        if draft.is_saved || is_too_early || !self.has_format_2() {
+        if draft.is_saved || is_too_early {
             return;
         }
         let saved = SavedDraft {

@@ -44,7 +44,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use highwater_archive::{Archive, ArchiveError, RestorePoint};
-use highwater_controller::{BackupChange, FeatureLevel, MetadataCommand, MetadataImage, codec};
+use highwater_controller::{BackupChange, MetadataCommand, MetadataImage, codec};
 use highwater_node_runtime::cluster::Cluster;
 use highwater_node_runtime::error::BrokerError;
 use highwater_node_runtime::leaders::Leaders;
@@ -179,11 +179,6 @@ impl Backups {
 
     async fn wait_for_metadata(&self, version: MetadataVersion) -> Result<(), BrokerError> {
         self.cluster.wait_for_version(version.0).await
-    }
-
-    /// Returns whether all nodes know packs, drafts, stamps, cuts and the return of records.
-    fn has_format_2(&self) -> bool {
-        self.cluster.image().has_level(FeatureLevel::BUCKET_FORMAT_2)
     }
 
     fn leads_metadata(&self) -> bool {

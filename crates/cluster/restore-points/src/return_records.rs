@@ -30,11 +30,8 @@ impl Backups {
         }
     }
 
-    /// Returns this node's replicas of the partitions whose return has not ended. Older nodes would drop the records again.
+    /// Returns this node's replicas of the partitions whose return has not ended.
     pub(crate) fn returning(&self) -> Vec<Partition> {
-        if !self.has_format_2() {
-            return Vec::new();
-        }
         self.replicas.partitions().into_iter().filter(Partition::is_returning).collect()
     }
 

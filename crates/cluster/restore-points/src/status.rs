@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use highwater_archive::{BucketReport, Call, Transfers};
-use highwater_controller::FeatureLevel;
 use highwater_types::dynamic_settings::BACKUP_INTERVAL;
 use highwater_types::{NodeId, RestorePointId};
 use tokio::time::timeout;
@@ -77,13 +76,10 @@ impl Backups {
         Box::pin(async move {
             let mut status = self.local_status()?;
             let image = self.cluster.image();
-            // Older nodes do not know the call.
-            if image.has_level(FeatureLevel::BUCKET) {
-                let mut others: Vec<_> = image.nodes().map(|node| node.id).collect();
-                others.retain(|node| *node != self.cluster.node());
-                let reports = join_all(others.into_iter().map(|node| self.report_of(node))).await;
-                status.reports.extend(reports.into_iter().flatten());
-            }
+            let mut others: Vec<_> = image.nodes().map(|node| node.id).collect();
+            others.retain(|node| *node != self.cluster.node());
+            let reports = join_all(others.into_iter().map(|node| self.report_of(node))).await;
+            status.reports.extend(reports.into_iter().flatten());
             Some(status)
         })
     }

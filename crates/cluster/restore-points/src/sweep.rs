@@ -117,7 +117,7 @@ impl Backups {
         points: &mut BTreeSet<RestorePointId>,
     ) -> Result<Folder, BrokerError> {
         let archive = self.archive()?;
-        if !points.is_empty() && self.has_format_2() {
+        if !points.is_empty() {
             let mut point = newest;
             while points.insert(point) {
                 point = predecessor(archive, point).await?.unwrap_or(point);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_archive::{PartitionEntry, PointKind, RestorePoint, Step};
-use highwater_controller::{BackupChange, ClaimId, FeatureLevel, MetadataImage, PartitionPhase, codec};
+use highwater_controller::{BackupChange, ClaimId, MetadataImage, PartitionPhase, codec};
 use highwater_node_runtime::error::BrokerError;
 use highwater_transactions::TransactionFilter;
 use highwater_types::topic_name::GROUPS_TOPIC;
@@ -87,10 +87,8 @@ impl Backups {
         let Contents { image, entries, stale_partitions, is_consistent, .. } = contents;
         // An earlier point may have seen transactions that have expired since.
         let had_transactions = previous.is_some_and(|previous| previous.may_tear_transactions);
-        let may_tear_transactions = id.is_restorable
-            && !is_consistent
-            && before.has_level(FeatureLevel::BUCKET_FORMAT_2)
-            && (had_transactions || self.may_have_transactions().await);
+        let may_tear_transactions =
+            id.is_restorable && !is_consistent && (had_transactions || self.may_have_transactions().await);
         let last_consistent = match previous {
             _ if is_consistent => None,
             Some(previous) if previous.is_consistent => Some(previous.id),

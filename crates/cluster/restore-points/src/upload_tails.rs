@@ -8,11 +8,11 @@ use futures_util::stream::FuturesUnordered;
 use highwater_archive::{
     Archive, ArchiveError, ObjectRecord, ObjectWriter, Owner, Pack, PackKey, PartitionEntry, StepAnswer, Uplink,
 };
-use highwater_partition::{Capture, CaptureOptions, Packing, PartitionError};
+use highwater_partition::{Capture, CaptureOptions, PartitionError};
 use highwater_types::{PartitionId, PointNumber};
 use tokio::time::Instant;
 
-use super::{Backups, CONCURRENT_TRANSFERS};
+use super::Backups;
 
 /// After this time, a call begins no further upload, and reports its progress.
 const CALL_TIME: Duration = Duration::from_secs(5);
@@ -34,13 +34,9 @@ impl Backups {
                 archiver.await_capture(entry);
             }
         }
-        let has_packs = self.has_format_2();
         let failure = self.check_claim().await.err().map(|error| error.message);
-        let options = CaptureOptions {
-            point,
-            packing: if has_packs { Packing::Below(PACKED_BYTES_MAX) } else { Packing::Off },
-            until: Instant::now() + CALL_TIME,
-        };
+        let options =
+            CaptureOptions { point, packed_below_bytes: PACKED_BYTES_MAX, until: Instant::now() + CALL_TIME };
         let mut uploads =
             Uploads { options, open: cut.into(), answer: StepAnswer { failure, ..StepAnswer::default() } };
         if let Ok(archive) = self.archive() {
@@ -101,11 +97,8 @@ impl Backups {
         let mut running = FuturesUnordered::new();
         let mut packed = Vec::new();
         let mut bytes = 0;
-        // Without packs, most uploads are too small to fill a link.
-        let concurrency =
-            || if options.packing == Packing::Off { CONCURRENT_TRANSFERS } else { uplink.concurrency() };
         loop {
-            while running.len() < concurrency()
+            while running.len() < uplink.concurrency()
                 && bytes < uplink.object_bytes()
                 && answer.failure.is_none()
                 && let Some(mut entry) = open.pop_front()

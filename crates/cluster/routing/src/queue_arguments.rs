@@ -56,18 +56,6 @@ impl QueueProperties {
         Ok(self)
     }
 
-    /// Removes what versions without stored arguments accepted and ignored, so that the same declarations work while the
-    /// cluster still has such nodes.
-    pub fn forget_ignored_arguments(&mut self, queue: &str) {
-        if self.arguments.contains_key("x-consumer-timeout") {
-            self.options.consumer_timeout_ms = None;
-        }
-        if self.options.queue_type == QueueType::Quorum || queue == Queue::VERSION_CHECK_STREAM {
-            self.options.queue_type = QueueType::Classic;
-        }
-        self.arguments.clear();
-    }
-
     /// Completes the declaration of a worker that knows nothing of its queue's order per key. If an operator has created
     /// the queue, the worker need not know its other settings either. Returns `None` in all other cases.
     pub fn completed_by(mut self, queue: &Queue) -> Option<Self> {

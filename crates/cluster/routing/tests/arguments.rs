@@ -63,9 +63,12 @@ fn a_temporary_queue_ignores_the_default_type_of_its_host() {
 fn a_queue_from_an_older_version_is_declared_as_before() {
     let mut routing = Routing::default();
     let quorum = "x-queue-type=quorum x-max-length=5 x-consumer-timeout=9 own=1";
-    for (name, given) in [("old", quorum), (Queue::VERSION_CHECK_STREAM, "x-queue-type=stream")] {
-        let mut properties = durable(arguments(given)).unwrap();
-        properties.forget_ignored_arguments(name);
+    for (name, given, known) in
+        [("old", quorum, "x-max-length=5"), (Queue::VERSION_CHECK_STREAM, "x-queue-type=stream", "")]
+    {
+        // Version 0.3.0 stored no arguments, and ignored those that it did not know.
+        let mut properties = durable(arguments(known)).unwrap();
+        properties.arguments.clear();
         routing.change(&RoutingChange::DeclareQueue(Queue::new("/".into(), name, properties))).unwrap();
         routing.change(&queue(name, given)).unwrap();
     }

@@ -7,7 +7,6 @@
 mod error_detail;
 mod grpc_status_code;
 mod log_ends;
-mod released_traits;
 mod unary;
 
 /// Package `highwater.v1`: messages, clients and server traits.

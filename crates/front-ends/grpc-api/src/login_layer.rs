@@ -5,8 +5,7 @@
 //! forwards a client's call, it includes the client's user name. Handlers find the sender's [`Rights`] in the request's
 //! extensions.
 //!
-//! Invariant: a call on the client port is never treated as a call from a node. There is one exception: in a cluster
-//! without logins, nodes that run an earlier version call each other on the client port.
+//! Invariant: a call on the client port is never treated as a call from a node.
 
 use std::future::ready;
 use std::pin::Pin;
@@ -118,8 +117,7 @@ where
 
 impl LoginLayer {
     /// Stores the sender's rights in a request to a cluster without logins. On the client port, rejects calls between
-    /// nodes unless they bootstrap a cluster or come from a starting node. While the cluster might contain nodes that
-    /// run an earlier version, accepts all calls, because those nodes call each other on the client port.
+    /// nodes unless they bootstrap a cluster or come from a starting node.
     fn admit_without_login<Body>(&self, request: &mut http::Request<Body>) -> Result<(), BrokerError> {
         let (is_for_nodes, is_marked) =
             (request.uri().path().starts_with(NODES_SERVICE), request.headers().contains_key(FORWARDED));
@@ -136,8 +134,7 @@ impl LoginLayer {
             _ => Rights::of_node(),
         };
         request.extensions_mut().insert(rights);
-        let may_be_of_node = || is_of_node || self.access.as_ref().is_none_or(Access::may_have_released_nodes);
-        if !(is_for_nodes || is_marked) || may_be_of_node() {
+        if !(is_for_nodes || is_marked) || is_of_node || self.access.is_none() {
             return Ok(());
         }
         request.headers_mut().remove(FORWARDED);

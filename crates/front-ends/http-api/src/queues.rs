@@ -62,8 +62,7 @@ pub(crate) async fn take(
     let wait = wait_time(wait_ms)?;
     let cluster = caller.api.gateway.cluster();
     // Like `basic.get`, this route neither waits for a single active consumer nor stops it. A lease would do both.
-    let taken = if cluster.supports_leases() && !cluster.has_single_active_consumer(&virtual_host, &queue).await
-    {
+    let taken = if !cluster.has_single_active_consumer(&virtual_host, &queue).await {
         let wait_ms = Some(wait_ms);
         let client_id = "http".to_owned();
         let request = v1::TakeRequest {
@@ -140,8 +139,8 @@ pub(crate) async fn extend(
 ) -> Result<v1::StoredOutcome, Failure> {
     let v1::ExtendMessageRequest { queue, receipt, hold_ms, virtual_host } = request;
     if holder_of(&receipt).is_some() {
-        let message = "the message has no lease, because it was taken below feature level 19 or from a queue with a \
-                       single active consumer: take with a longer 'hold_ms'";
+        let message = "the message has no lease, because it was taken from a queue with a single active consumer: take \
+                       with a longer 'hold_ms'";
         return Err(Failure::new(ErrorCode::Unsupported, message));
     }
     let request = v1::ExtendRequest {
@@ -167,7 +166,7 @@ fn settlement(virtual_host: String, queue: String, receipt: String, outcome: v1:
     }
 }
 
-/// The receipt decides where the message is, because the feature level may have risen since it was taken.
+/// The receipt tells whether this node holds the message, or a lease.
 async fn settle(caller: &Caller, request: v1::SettleRequest) -> Result<v1::StoredOutcome, Failure> {
     let queue = request.queue.clone();
     if holder_of(&request.receipts[0]).is_some() {

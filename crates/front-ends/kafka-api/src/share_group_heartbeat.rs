@@ -14,7 +14,6 @@ use highwater_kafka_wire::messages::share_group_heartbeat::{
 use highwater_types::TopicName;
 use highwater_types::dynamic_settings::{SHARE_HEARTBEAT_INTERVAL, SHARE_SESSION_TIMEOUT};
 use highwater_types::limits::GROUP_MEMBERS_MAX;
-use highwater_types::wording::RAISE_FEATURE_LEVEL;
 
 use crate::consumer_group_heartbeat::{INCOMPLETE, assignment};
 use crate::handler::{Call, Handler};
@@ -92,10 +91,6 @@ impl Handler {
 
     /// Checks that this node coordinates a group.
     async fn check_share_coordinator(&self, grant: &Grant<'_, to::JoinGroup>) -> Result<(), Rejection> {
-        if !self.gateway.cluster().supports_share() {
-            let message = format!("share groups need a higher feature level: {RAISE_FEATURE_LEVEL}");
-            return Err(Rejection::new(Kafka::UnsupportedVersion, message));
-        }
         match grant.coordinator_elsewhere().await {
             Ok(None) => Ok(()),
             Ok(Some(leader)) => {

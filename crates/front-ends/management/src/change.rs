@@ -182,12 +182,9 @@ impl ManagementSession {
         })
     }
 
-    /// Hashes a plain password, and leaves out what the cluster cannot store yet.
+    /// Hashes a plain password.
     pub(crate) async fn prepare_user(&self, object: &mut Object) -> Result<(), BrokerError> {
         let Object::User(user) = object else { return Ok(()) };
-        if !self.broker.cluster().can_name_admin() {
-            user.is_named_admin = Some(false);
-        }
         if let Some((password, algorithm)) = user.plain_password.take() {
             user.password =
                 PasswordChange::Set(self.session.account_password(&user.name, password, algorithm).await?);

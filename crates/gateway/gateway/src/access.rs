@@ -132,11 +132,6 @@ impl Access {
         cluster.has_node(node) && cluster.check_node_certificate(node, issued_at).is_ok()
     }
 
-    /// Returns whether the cluster might contain nodes that run an earlier version.
-    pub fn may_have_released_nodes(&self) -> bool {
-        self.broker.cluster().may_have_released_nodes()
-    }
-
     /// Returns the client quotas.
     pub fn quotas(&self) -> &Quotas {
         &self.quotas

@@ -41,11 +41,6 @@ impl<'a> ClusterView<'a> {
         fn default_replication_factor() -> u32;
     }
 
-    delegate! { groups: ConsumerGroups =>
-        fn supports_share() -> bool;
-        fn supports_leases() -> bool;
-    }
-
     /// Returns whether a queue is known to have `x-single-active-consumer`.
     pub async fn has_single_active_consumer(&self, host: &str, queue: &str) -> bool {
         let found = self.0.queues().in_host(&host.into()).any_queue(queue).await;

@@ -79,7 +79,6 @@ impl ReadSession {
 impl Poll<'_> {
     async fn execute(&self, host: Option<SocketAddr>) -> Result<Polled, BrokerError> {
         if self.request.token.is_empty() {
-            self.session.broker.groups().check_own_session_timeouts()?;
             self.check_topics().await?;
             return self.respond(self.new_member()?, Page::default());
         }

@@ -68,9 +68,9 @@ impl ReadSession {
     ) -> BoxFuture<'_, Result<TopicSubscription, BrokerError>> {
         Box::pin(async move {
             start.authorize(self)?;
-            let follows_leaders = self.origin() != Origin::Node && wants_to_follow(&start);
+            let follows_leaders = self.origin() != Origin::Node && start.follows_leaders.unwrap_or(true);
             start.follows_leaders = Some(follows_leaders);
-            // This node enforces the message limit, because a leader of an older version would not.
+            // This node enforces the message limit, because it merges the pushes of several leaders.
             let mut limit = PushLimit::parse(start.max_push_bytes, start.max_message_bytes)?;
             if !follows_leaders {
                 limit.assume_raised();
@@ -97,16 +97,6 @@ impl ReadSession {
             })
         })
     }
-}
-
-/// Rust clients up to 0.3.0 do not set the field, so their requests are recognized by their form. They need the error
-/// of a former leader: otherwise they keep reading through it, and do not check whether the log has lost records.
-fn wants_to_follow(start: &v1::SubscribeStart) -> bool {
-    let finds_leaders = !start.topic_id.is_empty()
-        && !start.partitions.is_empty()
-        && start.position.is_none()
-        && start.format == i32::from(v1::RecordFormat::Batches);
-    start.follows_leaders.unwrap_or(!finds_leaders)
 }
 
 impl TopicSubscription {

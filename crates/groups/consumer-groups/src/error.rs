@@ -193,24 +193,6 @@ pub enum GroupsError {
         /// Member that now has the instance id.
         current: MemberId,
     },
-    /// Some nodes run a version that cannot store classic groups.
-    #[error(
-        "group '{group}' cannot use Kafka's classic protocol yet: some nodes run a version that does not \
-         support it; upgrade them"
-    )]
-    ClassicUnsupported {
-        /// Group name.
-        group: GroupName,
-    },
-    /// Some nodes cannot store share groups yet.
-    #[error(
-        "'{group}' cannot be used as a queue yet: some nodes run a version that does not support queues; \
-         upgrade them"
-    )]
-    ShareUnsupported {
-        /// Group name.
-        group: GroupName,
-    },
     /// The consumer cannot join the share group: another consumer has exclusive access, or this consumer
     /// requires exclusive access while the group has others.
     #[error(
@@ -296,12 +278,6 @@ pub enum GroupsError {
         group: GroupName,
     },
     /// The member's pattern matches no topic, and some nodes run a version that cannot store an empty
-    /// subscription.
-    #[error(
-        "the subscription matches no topic yet, which some nodes do not support; create a matching topic, or \
-         upgrade these nodes"
-    )]
-    NoTopicYet,
     /// The group has members that use the other group protocol.
     #[error(
         "the members of group '{group}' use the {} protocol; use it too, or stop them first",
@@ -482,17 +458,13 @@ impl GroupsError {
             | Self::QueueNeedsGroup { .. }
             | Self::OffsetMetadataTooLong { .. } => ErrorCode::InvalidRequest,
             Self::UnsupportedAssignor(error) => error.code(),
-            Self::UnknownVersion { .. } | Self::ShareUnsupported { .. } | Self::ClassicUnsupported { .. } => {
-                ErrorCode::Unsupported
-            }
+            Self::UnknownVersion { .. } => ErrorCode::Unsupported,
             Self::TooManyGroups { .. }
             | Self::TooManyCopies { .. }
             | Self::TooManyLeases { .. }
             | Self::TooManyConsumers { .. }
             | Self::TooManyOffsets { .. } => ErrorCode::Throttled,
-            Self::NoTopicYet | Self::ClaimsPending { .. } | Self::PrioritiesPending { .. } => {
-                ErrorCode::Unavailable
-            }
+            Self::ClaimsPending { .. } | Self::PrioritiesPending { .. } => ErrorCode::Unavailable,
             Self::NewLeaderEpoch { .. } => ErrorCode::UnknownLeaderEpoch,
             Self::OldLeaderEpoch { .. } => ErrorCode::FencedLeaderEpoch,
             Self::UnknownGroup { .. } | Self::OnlyShareGroup { .. } => ErrorCode::UnknownGroup,

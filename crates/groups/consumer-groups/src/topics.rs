@@ -44,34 +44,6 @@ pub trait TopicCatalog: Debug {
         GroupTimeouts::default()
     }
 
-    /// Returns true if every node in the cluster supports [`GroupChange::TopicBegun`]. Otherwise, the record is
-    /// not logged.
-    fn is_topic_begun_known(&self) -> bool {
-        true
-    }
-
-    /// Returns true if every node in the cluster supports [`GroupChange::Generation`] and the other classic
-    /// group records.
-    fn is_classic_known(&self) -> bool {
-        true
-    }
-
-    /// Returns true if every node in the cluster supports share group records.
-    fn is_share_known(&self) -> bool {
-        true
-    }
-
-    /// Returns true if every node in the cluster accepts the records of large groups. Otherwise, the limits of version
-    /// 0.2.0 apply to subscriptions and to the records that a share group holds.
-    fn are_large_groups_known(&self) -> bool {
-        true
-    }
-
-    /// Returns true if every node in the cluster can store that a member uses transactions.
-    fn are_transactional_members_known(&self) -> bool {
-        true
-    }
-
     /// Returns whether a deleted topic can still be brought back. Consumer groups keep their offsets for that long.
     fn may_return(&self, _topic: TopicId) -> bool {
         false

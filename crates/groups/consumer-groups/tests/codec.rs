@@ -18,23 +18,12 @@ use highwater_consumer_groups::{
 use highwater_types::limits::GROUP_MEMBERS_MAX;
 use highwater_types::{LeaderEpoch, Offset, TimestampMs, TopicName};
 
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, in_version_1};
 use crate::support::topics::Topics;
 
 /// A group that has gone through every type of change, with the records of those changes.
 fn busy_group() -> (GroupsState, Vec<GroupRecord>) {
-    group_of(Topics::default())
-}
-
-/// Like `busy_group`, but with the records that are logged while some nodes support only version 1 of the
-/// record format.
-fn busy_group_of_version_1() -> (GroupsState, Vec<GroupRecord>) {
     let mut topics = Topics::default();
-    topics.is_old = true;
-    group_of(topics)
-}
-
-fn group_of(mut topics: Topics) -> (GroupsState, Vec<GroupRecord>) {
     let mut cluster = Cluster::new(GroupsConfig::default());
     let mut records = Vec::new();
     let name = topics.put("orders", 5);
@@ -366,7 +355,7 @@ fn golden(name: &str, now: &[u8]) -> Vec<u8> {
 #[test]
 fn the_golden_files_of_each_version_are_read_and_written_unchanged() {
     let versions = [
-        busy_group_of_version_1(),
+        in_version_1(busy_group().1),
         busy_group(),
         classic_group(),
         share_group(),

@@ -5,9 +5,7 @@ use highwater_consumer_groups::share::{
 };
 use highwater_consumer_groups::{GroupName, GroupsConfig, MemberId, Wake};
 use highwater_types::Offset;
-use highwater_types::limits::{
-    SHARE_TAKE_RECORDS_MAX, SHARE_UNRECEIVED_RECORDS_MAX, SHARE_WINDOW_RECORDS_IN_UPGRADE,
-};
+use highwater_types::limits::{SHARE_TAKE_RECORDS_MAX, SHARE_UNRECEIVED_RECORDS_MAX};
 
 use crate::support::cluster::Cluster;
 use crate::support::topics::Topics;
@@ -76,14 +74,6 @@ fn a_consumer_that_receives_nothing_does_not_keep_a_backlog_from_others() {
     let ((topics, log), mut cluster) = (queue(20_000), Cluster::new(GroupsConfig::default()));
     cluster.coordinator.join_share(cluster.now(), &topics, &join("stuck", u32::MAX, log)).answer.unwrap();
     assert_eq!(take_all(&mut cluster, &topics, "worker", log), 20_000 - SHARE_UNRECEIVED_RECORDS_MAX as u64);
-}
-
-/// Nodes of version 0.2.0 take a larger ledger for corrupt.
-#[test]
-fn the_old_limit_applies_during_an_upgrade() {
-    let ((mut topics, log), mut cluster) = (queue(20_000), Cluster::new(GroupsConfig::default()));
-    topics.has_small_groups = true;
-    assert_eq!(take_all(&mut cluster, &topics, "holder", log), SHARE_WINDOW_RECORDS_IN_UPGRADE as u64);
 }
 
 #[test]

@@ -25,13 +25,8 @@ fn join(topics: &Topics, subscribed: usize) -> Result<(), GroupsError> {
     cluster.coordinator.join(cluster.now(), topics, &request).answer.map(drop)
 }
 
-/// Nodes of version 0.2.0 take a subscription to more than 1,000 topics for corrupt.
 #[test]
-fn the_old_limit_applies_until_every_node_is_upgraded() {
-    let mut topics = Topics::default();
-    topics.has_small_groups = true;
-    assert_eq!(join(&topics, 1000), Ok(()));
-    assert_eq!(join(&topics, 1001), Err(GroupsError::SubscriptionSize { topics: 1001, max: 1000 }));
-    topics.has_small_groups = false;
+fn a_member_subscribes_to_30_000_topics() {
+    let topics = Topics::default();
     assert_eq!(join(&topics, 30_000), Ok(()));
 }

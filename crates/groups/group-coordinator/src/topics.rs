@@ -85,26 +85,6 @@ impl TopicCatalog for CatalogWithGroupTopics {
         self.catalog.may_return_as_queue(topic)
     }
 
-    fn is_topic_begun_known(&self) -> bool {
-        self.catalog.is_topic_begun_known()
-    }
-
-    fn is_classic_known(&self) -> bool {
-        self.catalog.is_classic_known()
-    }
-
-    fn is_share_known(&self) -> bool {
-        self.catalog.is_share_known()
-    }
-
-    fn are_large_groups_known(&self) -> bool {
-        self.catalog.are_large_groups_known()
-    }
-
-    fn are_transactional_members_known(&self) -> bool {
-        self.catalog.are_transactional_members_known()
-    }
-
     fn starts_at_end(&self, group: &GroupName) -> bool {
         self.catalog.starts_at_end(group)
     }

@@ -46,8 +46,7 @@ impl UsedTopics {
             Some(_) => before.by_id(*id).is_none(),
             None => !after.may_return(*id),
         };
-        before.is_topic_begun_known() != after.is_topic_begun_known()
-            || self.names.iter().any(|name| before.by_name(name) != after.by_name(name))
+        self.names.iter().any(|name| before.by_name(name) != after.by_name(name))
             || self.ids.iter().any(has_left_or_returned)
     }
 }

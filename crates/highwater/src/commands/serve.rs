@@ -114,7 +114,6 @@ pub(crate) async fn run(effective: EffectiveSettings, args: &ServeArgs) -> Resul
     let hangup = signal(SignalKind::hangup()).map_err(CliError::Start)?;
     let mut options = StartOptions::default();
     options.journal_dir = config.journal_dir;
-    options.amqp_classic_delivery_count = config.amqp_classic_delivery_count;
     options.before_ready = apply.map(|apply| apply.run(&config.node.data));
     options.certificates.clone_from(&certificates);
     options.shown_settings =

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use highwater_cli::serve_config::LogFormat;
+use highwater_server::FEATURE_LEVEL_OLDEST;
 use highwater_types::{NodeId, limits};
 
 use super::setting::Default::{Is, Required, Unset};
@@ -289,9 +290,9 @@ pub(crate) const SETTINGS: &[Setting] = &[
     Setting {
         name: "cluster.feature_level_max",
         // Levels that this build does not know are valid, so that one file can serve two versions.
-        kind: Kind::Number { min: 1, max: 1000 },
+        kind: Kind::Number { min: FEATURE_LEVEL_OLDEST as u64, max: 1000 },
         default: Unset,
-        example: "18",
+        example: "21",
         documentation: "Holds the cluster's feature level, so that you can go back to the old version after the \
                         last node is upgraded. Set it to the level in `highwater cluster status`. The setting \
                         never lowers the level. Once no node has this setting, the level rises to the newest one \
@@ -365,16 +366,6 @@ pub(crate) const SETTINGS: &[Setting] = &[
                         without TLS. Those clients must still log in. Anyone on the network path can then read \
                         their passwords and messages.",
         store: |config, value| config.node.amqp_allows_plaintext_passwords = value.switch(),
-    },
-    Setting {
-        name: "amqp.classic_delivery_count",
-        kind: Kind::Switch,
-        default: Is("false"),
-        example: "true",
-        documentation: "A classic queue adds the header x-delivery-count to a returned message, as up to version \
-                        0.5.0. In RabbitMQ, only quorum queues do, and some libraries fail on a header with a \
-                        number.",
-        store: |config, value| config.amqp_classic_delivery_count = value.switch(),
     },
     Setting {
         name: "definitions.file",

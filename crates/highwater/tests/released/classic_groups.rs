@@ -15,24 +15,14 @@ const JOIN_GROUP: i16 = 4;
 /// Number of groups to try. With this many groups, each node coordinates at least one.
 const GROUPS: usize = 64;
 
-/// A node's response to new classic group members.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Joined {
-    /// The cluster does not support classic groups yet.
-    Unsupported,
-    /// The node accepts members.
-    Accepted,
-}
-
-/// Tries to join groups until it finds one that the node coordinates. Returns the node's response, or `None` if
-/// the node does not coordinate any of the groups yet.
-pub(crate) fn join(kafka_address: &str) -> Option<Joined> {
-    let mut node = TcpStream::connect(kafka_address).ok()?;
-    (0..GROUPS).find_map(|group| {
+/// Tries to join groups until it finds one that the node coordinates. Returns whether it coordinates
+/// any of them yet.
+pub(crate) fn join(kafka_address: &str) -> bool {
+    let Ok(mut node) = TcpStream::connect(kafka_address) else { return false };
+    (0..GROUPS).any(|group| {
         let code = call(&mut node, format!("classic-{group}"));
         match code {
-            code if code == ErrorCode::UnsupportedVersion.code() => Some(Joined::Unsupported),
-            code if code == ErrorCode::MemberIdRequired.code() => Some(Joined::Accepted),
+            code if code == ErrorCode::MemberIdRequired.code() => true,
             code => {
                 let elsewhere = [
                     ErrorCode::NotCoordinator,
@@ -40,7 +30,7 @@ pub(crate) fn join(kafka_address: &str) -> Option<Joined> {
                     ErrorCode::CoordinatorLoadInProgress,
                 ];
                 assert!(elsewhere.iter().any(|known| known.code() == code), "JoinGroup returned {code}");
-                None
+                false
             }
         }
     })

@@ -25,7 +25,7 @@ fn released_metrics_keep_their_names_types_and_labels() {
         page(&node.http).contains("highwater_queue_oldest_message_seconds{")
     });
     use_a_virtual_host(&node);
-    wait_for("the node serves Kafka's clients", || classic_groups::join(&node.kafka).is_some());
+    wait_for("the node serves Kafka's clients", || classic_groups::join(&node.kafka));
     // A failed call makes the error metrics appear.
     assert!(!node.run(&["consume", "nowhere"]).status.success());
 

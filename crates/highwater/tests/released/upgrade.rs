@@ -1,4 +1,5 @@
-//! Tests rolling upgrades from released builds to this build, with released clients running throughout.
+//! Tests upgrades to this build: node by node from the last release, with its clients running throughout, and as a whole
+//! from every release.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -16,15 +17,13 @@ use highwater_harness::{
 };
 use serde_json::Value;
 
-use crate::released::classic_groups::{self, Joined};
-use crate::released::metrics;
+use crate::released::classic_groups;
 use crate::support::node::{BINARY, stderr};
 
 const NODES: usize = 3;
-/// Feature level of version 0.1.0, which has neither queues nor a listener for Kafka's clients.
+/// Feature level of version 0.1.0, which has no queues.
 const FIRST_RELEASE_LEVEL: u64 = 3;
-/// Feature level of version 0.2.0, which has neither transactions nor a compressed journal.
-const SECOND_RELEASE_LEVEL: u64 = 12;
+const LAST_RELEASE_LEVEL: u64 = highwater_server::FEATURE_LEVEL_OLDEST as u64;
 
 const PRODUCE: &[&str] = &["produce", "orders", "--quiet", "--rate", "500"];
 const CONSUME: &[&str] = &["consume", "orders", "--group", "billing"];
@@ -33,12 +32,12 @@ const TAKE: &[&str] = &["queue", "take", "emails"];
 /// Time between two numbers that a producing program gets. `queue put` has no rate limit of its own.
 const NUMBER_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Returns the binaries built by `tests/released/build`. A quick run uses only the last release.
-fn released_binaries() -> Vec<PathBuf> {
+/// Returns the binaries that `tests/released/build` has built of the `count` newest releases.
+fn released_binaries(count: usize) -> Vec<PathBuf> {
     let beside = Path::new(BINARY).ancestors().nth(2).expect("the target directory").join("released");
     let newest_first = include_str!("../../../../tests/released/versions.txt").lines().rev();
     let mut binaries = Vec::new();
-    for line in newest_first.take(if is_quick() { 1 } else { usize::MAX }) {
+    for line in newest_first.take(count) {
         let (version, commit) = line.split_once(' ').expect("a version and its commit");
         let binary = beside.join(commit).join("highwater");
         if binary.exists() {
@@ -52,19 +51,66 @@ fn released_binaries() -> Vec<PathBuf> {
 
 #[test]
 fn a_cluster_is_upgraded_node_by_node_while_released_programs_produce_and_consume() {
-    for released in released_binaries() {
-        eprintln!("from {}", released.display());
-        upgrade(&released);
-    }
+    released_binaries(1).iter().for_each(|released| upgrade(released));
 }
 
 #[test]
 fn a_cluster_with_a_held_feature_level_goes_back_after_its_last_node_was_upgraded() {
-    // Version 0.2.0 lacks several of this build's levels, so it would refuse the data without the hold.
-    for released in released_binaries().iter().filter(|path| !path.ends_with("b874332/highwater")) {
-        eprintln!("back to {}", released.display());
-        upgrade_and_go_back(released);
+    released_binaries(1).iter().for_each(|released| upgrade_and_go_back(released));
+}
+
+#[test]
+fn a_stopped_cluster_of_any_release_starts_with_all_its_data_although_a_node_stays_down() {
+    for released in released_binaries(if is_quick() { 1 } else { usize::MAX }) {
+        eprintln!("from {}", released.display());
+        stop_and_upgrade(&released);
     }
+}
+
+fn stop_and_upgrade(released: &Path) {
+    let (cluster, binary) = (Cluster::new(), Path::new(BINARY));
+    let nodes: Vec<TestNode> = (1..=NODES).map(|node| cluster.start(released, node)).collect();
+    // Only the release's own commands are sure to work with it.
+    let cluster = Cluster { commands: released.to_owned(), ..cluster };
+    cluster.wait_until_healthy();
+    let level = cluster.feature_level();
+    cluster.stdout(&["topic", "create", "orders", "--partitions", "3", "--replication-factor", "3"]);
+    cluster.produce_numbers("orders", 0..100, &[]);
+    cluster.stdout(&["consume", "orders", "--group", "billing", "--from", "earliest", "--count", "60"]);
+    let has_queues = level > FIRST_RELEASE_LEVEL;
+    if has_queues {
+        cluster.stdout(&["queue", "create", "emails"]);
+        ["a", "b", "c"].into_iter().for_each(|body| drop(cluster.stdout(&["queue", "put", "emails", body])));
+        assert_eq!(cluster.stdout(&["queue", "take", "emails", "--count", "1"]), "a\n");
+    }
+    cluster.wait_until_healthy();
+    let check = program(binary)
+        .args(["cluster", "may-upgrade", "--server", &cluster.servers()])
+        .output()
+        .expect("it runs");
+    assert_eq!(stderr(&check).contains("stop all nodes"), level < LAST_RELEASE_LEVEL, "{}", stderr(&check));
+    drop(nodes);
+
+    let cluster = Cluster { commands: binary.to_owned(), ..cluster };
+    let _majority = [1, 2].map(|node| cluster.start(binary, node));
+    wait_for("the majority serves", || cluster.run(&["topic", "list"], &cluster.servers()).status.success());
+    assert_eq!(cluster.feature_level(), LAST_RELEASE_LEVEL);
+    cluster.produce_numbers("orders", 100..110, &[]);
+    assert_eq!(cluster.numbers("orders"), (0..110).collect::<Vec<u64>>());
+    assert_eq!(cluster.stdout(&["consume", "orders", "--group", "billing", "--until-end"]).lines().count(), 50);
+    if has_queues {
+        assert_eq!(cluster.stdout(&["queue", "take", "emails", "--count", "2"]), "b\nc\n");
+    }
+
+    if level < LAST_RELEASE_LEVEL {
+        let old = cluster.start(released, NODES);
+        wait_for("the old node names the upgrade step", || {
+            ["stop all nodes", "with the version of the others"].iter().any(|step| old.stderr().contains(step))
+        });
+    }
+    let _last = cluster.start(binary, NODES);
+    cluster.wait_until_healthy();
+    wait_for("the level rises", || cluster.feature_level() > LAST_RELEASE_LEVEL);
 }
 
 fn upgrade_and_go_back(released: &Path) {
@@ -79,11 +125,7 @@ fn upgrade_and_go_back(released: &Path) {
     cluster.produce_numbers("orders", 100..200, &[]);
     cluster.stdout(&["consume", "orders", "--group", "billing", "--from", "earliest", "--count", "150"]);
     cluster.stdout(&["topic", "create", "large", "--partitions", "1", "--replication-factor", "3"]);
-    if level <= SECOND_RELEASE_LEVEL {
-        check_journal_is_not_compressed(&cluster, 1);
-    } else {
-        produce_large_records(&cluster);
-    }
+    produce_large_records(&cluster);
     cluster.assert_level_is_held(level);
 
     cluster.restart_each(&mut nodes, released, None);
@@ -97,16 +139,15 @@ fn upgrade_and_go_back(released: &Path) {
 }
 
 #[test]
-fn a_new_cluster_starts_at_the_held_level_admits_nodes_with_a_lower_one_and_rises_when_released() {
+fn a_new_cluster_starts_at_the_held_level_and_rises_when_released() {
     let (cluster, binary) = (Cluster::new(), Path::new(BINARY));
-    let holds = [SECOND_RELEASE_LEVEL, FIRST_RELEASE_LEVEL, SECOND_RELEASE_LEVEL];
     let mut nodes: Vec<TestNode> =
-        (1..=NODES).map(|node| cluster.start_with_hold(binary, node, Some(holds[node - 1]))).collect();
+        (1..=NODES).map(|node| cluster.start_with_hold(binary, node, Some(LAST_RELEASE_LEVEL))).collect();
     cluster.wait_until_healthy();
-    cluster.assert_level_is_held(SECOND_RELEASE_LEVEL);
+    cluster.assert_level_is_held(LAST_RELEASE_LEVEL);
 
     cluster.restart_each(&mut nodes, binary, None);
-    wait_for("the level rises", || cluster.feature_level() > SECOND_RELEASE_LEVEL);
+    wait_for("the level rises", || cluster.feature_level() > LAST_RELEASE_LEVEL);
 }
 
 fn upgrade(released: &Path) {
@@ -116,22 +157,14 @@ fn upgrade(released: &Path) {
     cluster.stdout(&["topic", "create", "orders", "--partitions", "4", "--replication-factor", "3"]);
     cluster.stdout(&["topic", "create", "large", "--partitions", "1", "--replication-factor", "3"]);
 
-    let level = cluster.feature_level();
-    let is_first_release = level == FIRST_RELEASE_LEVEL;
-
-    if !is_first_release {
-        fill_table(&cluster);
-    }
+    fill_table(&cluster);
 
     let producer = Producing::start(released, PRODUCE, &cluster.servers());
     let consumer = Consuming::start(released, CONSUME, &cluster.servers());
-    let queue_load = (!is_first_release).then(|| {
-        cluster.stdout(&["queue", "create", "emails"]);
-        let sender = Producing::start(released, PUT, &cluster.servers());
-        let worker = Consuming::start(released, TAKE, &cluster.servers());
-        worker.wait_for(&BTreeSet::from([0]));
-        (sender, worker)
-    });
+    cluster.stdout(&["queue", "create", "emails"]);
+    let sender = Producing::start(released, PUT, &cluster.servers());
+    let worker = Consuming::start(released, TAKE, &cluster.servers());
+    worker.wait_for(&BTreeSet::from([0]));
     // Wait until the consumer reads records before restarting any node. A client from a released build exits if
     // the first node that it contacts is still starting.
     consumer.wait_for(&BTreeSet::from([0]));
@@ -140,7 +173,7 @@ fn upgrade(released: &Path) {
         nodes.insert(node - 1, cluster.start(Path::new(BINARY), node));
         cluster.wait_until_healthy();
         if node < NODES {
-            check_mixed_cluster(&cluster, node, level);
+            check_mixed_cluster(&cluster, node);
         }
     }
     let produced = producer.finish();
@@ -151,12 +184,10 @@ fn upgrade(released: &Path) {
     assert!(stored == all, "{produced} were acknowledged, {} are stored", stored.len());
     consumer.wait_for(&all.into_iter().collect());
 
-    if let Some((sender, worker)) = queue_load {
-        // The released `queue take` exits if its node dies while it finishes a message, so start it again.
-        let printed = worker.stop();
-        let worker = Consuming { printed, ..Consuming::start(released, TAKE, &cluster.servers()) };
-        worker.wait_for(&(0..sender.finish()).collect());
-    }
+    // The released `queue take` exits if its node dies while it finishes a message, so start it again.
+    let printed = worker.stop();
+    let worker = Consuming { printed, ..Consuming::start(released, TAKE, &cluster.servers()) };
+    worker.wait_for(&(0..sender.finish()).collect());
 
     wait_for("the cluster uses what all of its nodes support", || {
         let status = cluster.status();
@@ -164,48 +195,21 @@ fn upgrade(released: &Path) {
             status["nodes"].as_array().expect("nodes").iter().map(|node| &node["feature_level_supported"]);
         supported.into_iter().all(|level| *level == status["feature_level"])
     });
-    wait_for("Kafka's classic groups work", || {
-        classic_groups::join(&cluster.kafka(1)) == Some(Joined::Accepted)
-    });
+    wait_for("Kafka's classic groups work", || classic_groups::join(&cluster.kafka(1)));
 
-    if is_first_release {
-        fill_table(&cluster);
-    }
     read_compacted_table(released, &cluster);
     read_transactions(released, &cluster);
 }
 
 /// `node` has just been upgraded, and the nodes after it have not.
-fn check_mixed_cluster(cluster: &Cluster, node: usize, level: u64) {
-    let is_first_release = level == FIRST_RELEASE_LEVEL;
+fn check_mixed_cluster(cluster: &Cluster, node: usize) {
     let status = cluster.status();
     let versions =
         status["nodes"].as_array().expect("nodes").iter().map(|node| node["server_version"].as_str());
     assert_eq!(versions.collect::<BTreeSet<_>>().len(), 2, "the status tells the builds apart");
-    if level <= SECOND_RELEASE_LEVEL {
-        let refused = cluster.run(&["produce", "orders", "--atomic"], &cluster.machines.grpc(node));
-        assert!(stderr(&refused).contains("upgrade all nodes"), "{}", stderr(&refused));
-        check_journal_is_not_compressed(cluster, node);
-    } else {
-        check_transaction_commits(cluster, node);
-    }
-    // Old nodes do not know every call that a new one makes for a new queue.
-    if !is_first_release {
-        let create = cluster.run(&["queue", "create", &format!("new-{node}")], &cluster.machines.grpc(node));
-        assert!(create.status.success(), "{}", String::from_utf8_lossy(&create.stderr));
-    }
-    if is_first_release {
-        // The new node must reject classic groups, because nodes running the released version could not
-        // decode the log entries of such groups.
-        wait_for("the new node coordinates groups", || match classic_groups::join(&cluster.kafka(node)) {
-            None => false,
-            Some(joined) => {
-                assert_eq!(joined, Joined::Unsupported);
-                true
-            }
-        });
-        cluster.wait_until_healthy();
-    }
+    check_transaction_commits(cluster, node);
+    let create = cluster.run(&["queue", "create", &format!("new-{node}")], &cluster.machines.grpc(node));
+    assert!(create.status.success(), "{}", stderr(&create));
 }
 
 /// The topic has a partition for each node, so that leaders of both builds can take part.
@@ -220,12 +224,6 @@ fn produce_large_records(cluster: &Cluster) {
     let lines = cluster.machines.file("large.txt");
     std::fs::write(&lines, format!("{}\n", "x".repeat(300_000)).repeat(20)).expect("the folder exists");
     cluster.stdout(&["produce", "large", &lines.display().to_string()]);
-}
-
-/// The node may still go back to the released build, which could not read such a journal.
-fn check_journal_is_not_compressed(cluster: &Cluster, node: usize) {
-    produce_large_records(cluster);
-    assert!(metrics::page(&cluster.machines.http(node)).contains("\nhighwater_journal_saved_bytes_total 0\n"));
 }
 
 fn fill_table(cluster: &Cluster) {
@@ -249,7 +247,6 @@ fn read_compacted_table(released: &Path, cluster: &Cluster) {
     );
 }
 
-/// A client before version 0.3.0 knows nothing of transactions, so the nodes must hide aborted records and markers.
 fn read_transactions(released: &Path, cluster: &Cluster) {
     cluster.stdout(&["topic", "create", "atomic", "--partitions", "1"]);
     tokio::runtime::Runtime::new()
@@ -278,11 +275,17 @@ fn read_transactions(released: &Path, cluster: &Cluster) {
 struct Cluster {
     machines: Machines,
     kafka: [SocketAddr; NODES],
+    /// The build that runs commands.
+    commands: PathBuf,
 }
 
 impl Cluster {
     fn new() -> Self {
-        Self { machines: Machines::new(NODES), kafka: [(); NODES].map(|()| free_address()) }
+        Self {
+            machines: Machines::new(NODES),
+            kafka: [(); NODES].map(|()| free_address()),
+            commands: BINARY.into(),
+        }
     }
 
     fn kafka(&self, node: usize) -> String {
@@ -365,9 +368,8 @@ impl Cluster {
             .unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&output.stderr)))
     }
 
-    /// Runs a command with this build.
     fn run(&self, args: &[&str], servers: &str) -> Output {
-        let output = Command::new(BINARY).args(args).args(["--server", servers]).output();
+        let output = Command::new(&self.commands).args(args).args(["--server", servers]).output();
         output.expect("the binary runs")
     }
 

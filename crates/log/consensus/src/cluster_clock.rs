@@ -77,8 +77,7 @@ struct State {
     is_alone: bool,
     jumped_at: Option<Instant>,
     fault: Option<ClockFault>,
-    /// `None` for a node of an older version, which has no say.
-    readings: BTreeMap<NodeId, Option<Reading>>,
+    readings: BTreeMap<NodeId, Reading>,
 }
 
 #[derive(Clone, Copy)]
@@ -127,15 +126,15 @@ impl ClusterClock {
 
     /// Notes the clocks in the answer to a ping that was sent at `asked_at`. They count at once, because the same answer
     /// may let this node serve as a leader.
-    pub(crate) fn hear(&self, node: NodeId, vitals: Option<&Vitals>, asked_at: Instant) {
-        let reading = vitals.map(|vitals| Reading {
+    pub(crate) fn hear(&self, node: NodeId, vitals: &Vitals, asked_at: Instant) {
+        let reading = Reading {
             machine: self.distance(vitals.machine_time),
             agreed: vitals.agreed_time.map(|time| self.distance(time)),
             at: asked_at,
-        });
+        };
         let mut state = self.state.write();
         state.readings.insert(node, reading);
-        if reading.is_some_and(|reading| reading.agreed.is_some()) {
+        if reading.agreed.is_some() {
             state.stopped = None;
         }
         state.decide(self.distance(self.machine.now()));
@@ -189,7 +188,7 @@ impl State {
     fn decide(&mut self, own: i64) {
         let Some(peers) = &self.peers else { return };
         self.readings.retain(|node, _| peers.contains(node));
-        let nodes = 1 + peers.len() - self.readings.values().filter(|reading| reading.is_none()).count();
+        let nodes = 1 + peers.len();
         self.is_alone = nodes == 1;
         if self.is_alone {
             self.follow_machine(own)
@@ -214,7 +213,7 @@ impl State {
     }
 
     fn follow_majority(&mut self, own: i64, nodes: usize) {
-        let readings = self.readings.iter().filter_map(|(node, reading)| Some((*node, (*reading)?)));
+        let readings = self.readings.iter().map(|(node, reading)| (*node, *reading));
         let readings: Vec<_> = readings.filter(|(_, reading)| reading.at.elapsed() < READING_LASTS).collect();
         assert!(readings.len() < nodes, "{} other clocks have a say among {nodes} nodes", readings.len());
         let clocks = || std::iter::once(own).chain(readings.iter().map(|(_, reading)| reading.machine));
@@ -293,7 +292,7 @@ mod tests {
             ..Vitals::of_healthy_node()
         };
         clock.compare(&[NodeId(2), NodeId(3)].into());
-        clock.hear(NodeId(node), Some(&vitals), Instant::now());
+        clock.hear(NodeId(node), &vitals, Instant::now());
     }
 
     #[tokio::test(start_paused = true)]

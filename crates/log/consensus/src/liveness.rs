@@ -71,7 +71,7 @@ pub struct Ping {
     pub is_heard: bool,
     /// Whether the ping fills several packets. A link that loses only large packets then fails for pings too.
     pub is_padded: bool,
-    /// `None` from a node of an older version.
+    /// `None` until the Raft host adds them.
     pub vitals: Option<Vitals>,
 }
 
@@ -85,7 +85,7 @@ pub struct Pong {
     /// Run number, which identifies the uninterrupted period of support that the promise belongs to. `None` if
     /// the response contains no promise.
     pub run: Option<u64>,
-    /// `None` from a node of an older version.
+    /// `None` until the Raft host adds them.
     pub vitals: Option<Vitals>,
 }
 

@@ -22,7 +22,7 @@ use highwater_types::limits::ADMIN_TIMEOUT_MS;
 use highwater_types::{MetadataVersion, Offset, Term};
 use tokio::time::timeout;
 
-pub use self::capture::{Capture, CaptureOptions, Packing};
+pub use self::capture::{Capture, CaptureOptions};
 pub use self::seed::restored_seed;
 use crate::cold_records::ArchiveState;
 use crate::raft_replica::write_failed;

@@ -45,7 +45,7 @@ mod writer_retry;
 pub use active_producers::ActiveProducer;
 pub use append::{AppendHold, Appended, NewAppend, PendingAppend};
 pub use applier::{AppliedState, PartitionApplier, state_with_gaps};
-pub use archiver::{Archiver, ArchiverOptions, Capture, CaptureOptions, Packing, StepOutcome, restored_seed};
+pub use archiver::{Archiver, ArchiverOptions, Capture, CaptureOptions, StepOutcome, restored_seed};
 pub use command::{CommandError, LogStartReason, PartitionCommand};
 pub use compaction::{CompactionDescription, CompactionGoals};
 pub use delete_records::DeleteBefore;

@@ -107,14 +107,15 @@ impl Store {
         DiskDelay { stalled: delay.stalled.max(self.services.threads.stalled_for()), ..delay }
     }
 
-    /// Lets the journal compress record batches until the store is closed. Older builds cannot read such a journal.
+    /// Lets the journal compress record batches until the store is closed. What a start rewrites must stay
+    /// uncompressed, because the logs remember its positions.
     pub fn allow_journal_compression(&self) {
         if let Some(journal) = self.services.journal.get() {
             journal.allow_compression();
         }
     }
 
-    /// Lets large record batches bypass the journal until the store is closed. Older builds cannot read such a journal.
+    /// Lets large record batches bypass the journal until the store is closed.
     ///
     /// Does nothing if the journal has a disk of its own. Each disk then gets a batch only once anyway, and a direct write
     /// would make the commit wait for the other disk.
@@ -127,7 +128,7 @@ impl Store {
         }
     }
 
-    /// Lets large checkpoints be compressed until the store is closed. Older builds cannot read them.
+    /// Lets large checkpoints be compressed until the store is closed.
     pub fn allow_checkpoint_compression(&self) {
         self.may_compress_checkpoints.store(true, Ordering::Relaxed);
     }

@@ -121,7 +121,7 @@ async fn a_checkpoint_is_compressed_only_once_allowed_and_each_damaged_byte_is_n
         (Path::new(layout::CHECKPOINT), || node.disk.read_cached("checkpoint/a").unwrap().len());
     node.add_idle_state().await;
     node.store.checkpoint().await.unwrap();
-    assert!(size() > 10_000, "an older build may read this checkpoint");
+    assert!(size() > 10_000, "it is not allowed yet");
     node.store.allow_checkpoint_compression();
     node.store.checkpoint().await.unwrap();
     assert!(size() < 1000);

@@ -17,7 +17,7 @@ async fn batches_are_compressed_only_once_allowed_and_survive_power_cuts() {
         append(&log, vec![new_entry(1, index, NewPayload::Proposed(batch))]).await.unwrap();
         store.metrics().saved_bytes
     };
-    assert_eq!(saved_after(0, compressible_batch(&random, 8000)).await, 0, "an older build may read this");
+    assert_eq!(saved_after(0, compressible_batch(&random, 8000)).await, 0, "it is not allowed yet");
     store.allow_journal_compression();
     assert_eq!(saved_after(1, batch(&random, 8000)).await, 0, "random bytes stay as they are");
     // These fill several files.

@@ -18,7 +18,7 @@ use crate::support::*;
 #[tokio::test]
 async fn only_large_synced_batches_bypass_the_journal_and_only_once_allowed() {
     let mut node = Node::without_direct_writes(1, Durability::Fsync);
-    assert_eq!(node.append(1, LARGE).await, Ok(false), "an older build may read this journal");
+    assert_eq!(node.append(1, LARGE).await, Ok(false), "it is not allowed yet");
     node.store.allow_direct_writes();
     assert_eq!(node.append(1, SMALL).await, Ok(false));
     assert_eq!(node.append(1, LARGE).await, Ok(true));

@@ -92,9 +92,7 @@ impl Node {
         };
         let started = node.start_broker(start, &mut incoming, &contacts).await?;
         let amqp = environment.amqp.map(|listener| node.ports.accept("amqp", listener));
-        let (front_ends, grpc) = node
-            .start_front_ends(&started.broker, &contacts, &http_port, options.amqp_classic_delivery_count)
-            .await?;
+        let (front_ends, grpc) = node.start_front_ends(&started.broker, &contacts, &http_port).await?;
 
         let inviting = invite_empty_nodes::run(Arc::clone(&started.broker), channels);
         tokio::spawn(node.stopping.clone().run_until_cancelled_owned(inviting));
@@ -261,7 +259,6 @@ impl StartingNode {
         broker: &Arc<Broker>,
         contacts: &Contacts,
         http_port: &HttpPort,
-        classic_delivery_count: bool,
     ) -> Result<(FrontEnds, Grpc), StartError> {
         let front_ends = FrontEnds::new(
             Arc::clone(broker),
@@ -269,7 +266,6 @@ impl StartingNode {
             self.ports.open.clone(),
             &self.config,
             self.tls.clone(),
-            classic_delivery_count,
             self.stopping.clone(),
         );
         self.readiness.set_access(front_ends.gateway.access().clone());

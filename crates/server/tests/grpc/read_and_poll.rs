@@ -488,13 +488,3 @@ async fn the_token_or_cursor_of_another_user_gives_no_rights() {
     assert!(!member.poll().await.unwrap().lease_expired);
     member.commit(leave()).await.unwrap();
 }
-
-#[tokio::test]
-async fn during_an_upgrade_read_works_and_poll_is_refused() {
-    let held = |config| NodeConfig { feature_level_max: Some(18), ..config };
-    let node = TestNode::start_in(tempfile::tempdir().unwrap(), held).await;
-    node.create("orders", 1, &[]).await;
-    fill(&node, 1, 2).await;
-    assert_eq!(read(&node, &mut v1::ReadRequest::default()).await.unwrap().records.len(), 2);
-    assert_eq!(code(&Member::new(&node).await.poll().await.unwrap_err()), "UNSUPPORTED");
-}

@@ -340,7 +340,8 @@ async fn a_subscription_follows_a_leader_that_moves_and_stops_unless_its_client_
     let mut log = nodes[0].log().await;
     let mut reader = Subscriber::open(nodes[0].connect().await, all_orders()).await;
     let (partitions, format) = (vec![v1::SubscribePartition::default()], v1::RecordFormat::Batches.into());
-    let as_released = v1::SubscribeStart { topic_id, partitions, format, ..all_orders() };
+    let as_released =
+        v1::SubscribeStart { topic_id, partitions, format, follows_leaders: Some(false), ..all_orders() };
     let mut rust_client = Subscriber::open(nodes[0].connect().await, as_released).await;
     assert!(soon("it starts", rust_client.hear()).await);
     append(&mut log, "orders", 0, b"first").await;

@@ -189,25 +189,6 @@ async fn a_writer_outlives_its_transactions_and_a_second_one_loses_nothing_silen
 }
 
 #[tokio::test]
-async fn during_an_upgrade_plain_writes_work_and_conditions_are_refused() {
-    let held = |config| NodeConfig { feature_level_max: Some(18), ..config };
-    let first = TestNode::start_in(tempfile::tempdir().unwrap(), held).await;
-    let second = TestNode::join(2, &first.node.grpc_address().to_string()).await;
-    let nodes = [first, second];
-    nodes[0].create_replicated("orders", 4, 1, &[]).await;
-    leader(&nodes, "orders", 0).await;
-    for node in &nodes {
-        write(node, &request("", 40, "a")).await.unwrap();
-    }
-    let conditional = v1::WriteRequest { expected_offset: Some(0), ..request("", 1, "b") };
-    assert_eq!(write(&nodes[1], &conditional).await.unwrap_err(), "UNSUPPORTED");
-    let mut client = RecordServiceClient::new(nodes[1].connect().await);
-    let refused = client.init_writer(v1::InitWriterRequest { topic: "orders".to_owned() }).await.unwrap_err();
-    assert_eq!(refused.code(), Code::Unimplemented);
-    assert_eq!(stored(&nodes[0], 4).await, ["a"; 80]);
-}
-
-#[tokio::test]
 async fn a_write_leaves_a_paused_leader_for_its_successor() {
     let mut nodes = cluster().await;
     nodes[0].node.create_replicated("orders", 1, 3, &[]).await;

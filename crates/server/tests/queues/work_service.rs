@@ -220,17 +220,6 @@ async fn a_take_that_does_not_wait_gets_the_urgent_message_that_was_just_put() {
     }
 }
 
-#[tokio::test]
-async fn nothing_is_leased_while_a_node_may_go_back_to_a_version_without_leases() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let node =
-        TestNode::start_in(directory, |config| NodeConfig { feature_level_max: Some(18), ..config }).await;
-    create(&mut queues(&node).await, QUEUE, "").await;
-    let refused = Worker::on(&node).await.0.take(at_once(1)).await.expect_err("refused");
-    assert_eq!(refused.code(), Code::Unimplemented);
-    assert!(refused.message().contains("feature level"), "{refused}");
-}
-
 #[test]
 fn a_crowd_of_workers_waits_on_its_node_and_each_gets_a_message_of_a_burst() {
     const CROWD: usize = 200;

@@ -149,28 +149,3 @@ async fn clients_cannot_change_the_topic_and_a_restart_keeps_the_ids() {
     assert_eq!(register(&node.connect().await, "b", record("B")).await, Ok(2));
     assert_eq!(register(&node.connect().await, "c", record("A")).await, Ok(1));
 }
-
-#[tokio::test]
-async fn a_cluster_that_may_have_older_nodes_stores_nothing_about_schemas() {
-    let held = |config| NodeConfig { feature_level_max: Some(18), ..config };
-    let node = TestNode::start_in(tempfile::tempdir().unwrap(), held).await;
-    let channel = node.connect().await;
-    assert_eq!(register(&channel, "a", record("A")).await.unwrap_err(), "UNSUPPORTED");
-    assert_eq!(subjects(&channel).await, Ok(Vec::new()));
-
-    let configs = [("value.schema.validation".to_owned(), "id".to_owned())].into();
-    let topic = v1::CreateTopicRequest { name: "orders".to_owned(), configs, ..Default::default() };
-    let refused = node.admin().await.create_topic(topic).await.unwrap_err();
-    assert!(refused.message().contains("feature level"), "{refused}");
-
-    let rule = v1::AccessRule {
-        user: "clerk".to_owned(),
-        operation: AccessOperation::Read.into(),
-        resource: ResourceKind::Subject.into(),
-        name: "a".to_owned(),
-        ..Default::default()
-    };
-    let request = v1::ChangeAccessRulesRequest { add: Vec::new(), remove: vec![rule] };
-    let refused = AccessServiceClient::new(channel).change_access_rules(request).await.unwrap_err();
-    assert!(refused.message().contains("feature level"), "{refused}");
-}

@@ -145,8 +145,6 @@ impl ClusterStatus {
     pub fn with_findings(mut self) -> Self {
         self.problems = problems(&self);
         self.notices = notices(&self);
-        // Nodes running older versions do not detect all of these problems, and may report the cluster as
-        // healthy.
         self.is_healthy &= self.problems.is_empty();
         self
     }

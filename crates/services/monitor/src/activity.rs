@@ -217,8 +217,6 @@ impl Monitor {
 }
 
 fn no_answer(node: NodeId) -> BrokerError {
-    let message = format!(
-        "node {node} does not answer, or runs an earlier version; try again, or see `highwater cluster status`"
-    );
+    let message = format!("node {node} does not answer; try again, or see `highwater cluster status`");
     BrokerError::new(ErrorCode::Unavailable, message)
 }

@@ -10,7 +10,7 @@ use highwater_proto::v1::monitor_service_client::MonitorServiceClient;
 use highwater_types::{ErrorCode, NodeId};
 use tokio::time::timeout;
 use tonic::transport::Channel;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 use crate::Monitor;
 
@@ -46,14 +46,13 @@ impl Monitor {
     }
 
     pub(crate) async fn ask<Q, A>(&self, node: NodeId, request: Q, call: Call<Q, A>) -> Result<A, String> {
-        let missing = |why: &str| format!("the part of node {node} is missing, because it {why}");
+        let missing = || format!("the part of node {node} is missing, because it does not answer");
         let pooled =
             self.broker.cluster().reachable_node(node).and_then(|other| self.forwarding.monitor(&other).ok());
-        let PooledClient { client, slot: _slot } = pooled.ok_or_else(|| missing("does not answer"))?;
+        let PooledClient { client, slot: _slot } = pooled.ok_or_else(missing)?;
         match timeout(TIMEOUT, call(client, self.forwarding.request(request))).await {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
-            Ok(Err(status)) if status.code() == Code::Unimplemented => Err(missing("runs an earlier version")),
-            _ => Err(missing("does not answer")),
+            _ => Err(missing()),
         }
     }
 }

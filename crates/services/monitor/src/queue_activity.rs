@@ -121,7 +121,7 @@ impl Monitor {
         }
     }
 
-    /// Asks for each length that is still unknown. Nodes of earlier versions answer this too.
+    /// Asks for each length that is still unknown.
     async fn ask_for_lengths(&self, names: &[v1::HostedName], all: &mut [QueueActivity]) {
         let mut asked: Vec<BoxFuture<'_, ()>> = Vec::new();
         for (name, activity) in names.iter().zip(all).filter(|(_, activity)| activity.length.is_err()) {

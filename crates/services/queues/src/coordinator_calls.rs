@@ -19,7 +19,7 @@ use highwater_proto::internal::v1::share_group_service_client::ShareGroupService
 use highwater_types::limits::GROUP_CALL_TIMEOUT_MS;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, TopicName};
 use tonic::transport::Channel;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 use crate::QueueTopic;
 use crate::coordinator_service::{leases, share_groups as messages};
@@ -132,8 +132,7 @@ impl CoordinatorCalls {
         self.call(&coordinator, Duration::ZERO, request, call).await.map(drop)
     }
 
-    /// Reports what a consumer has done with its records, and returns its next records. A coordinator that runs an earlier
-    /// version returns none, but wakes the consumer's pending request for records.
+    /// Reports what a consumer has done with its records, and returns its next records.
     pub(crate) async fn settle_and_take(
         &self,
         partition: PartitionId,
@@ -289,8 +288,7 @@ impl CoordinatorCalls {
         self.broker.groups().purge(group.clone(), vec![log]).await
     }
 
-    /// Returns the unfinished records of a group within a range, and where their copies are. If the coordinator runs a version
-    /// that cannot tell, all records count as unfinished. There are no copies then.
+    /// Returns the unfinished records of a group within a range, and where their copies are.
     pub(crate) async fn unfinished(
         &self,
         group: &GroupName,
@@ -301,13 +299,7 @@ impl CoordinatorCalls {
             return self.broker.groups().unfinished(group.clone(), partition, offsets).await;
         };
         let request = messages::write_list_unfinished(group, partition, &offsets);
-        let all = v1::ListUnfinishedResponse { records: Vec::from_iter(request.records), ..Default::default() };
-        let call = |mut client: Client, request| async move {
-            match client.list_unfinished(request).await {
-                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(all)),
-                listed => listed,
-            }
-        };
+        let call = |mut client: Client, request| async move { client.list_unfinished(request).await };
         messages::read_unfinished(self.call(&coordinator, Duration::ZERO, request, call).await?)
     }
 

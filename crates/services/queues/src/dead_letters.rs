@@ -197,13 +197,13 @@ impl DeadLetters {
                 && (self.has_lost_its_target(queue, death)
                     || queue.strands_dead_letters()
                         && !self.find_room(queue, letters.as_deref().unwrap_or_default(), &mut places).await);
-            if must_stay && self.broker().queues().can_strand() {
+            if must_stay {
                 if let Some(mut held) = held {
                     held.settle(Outcome::Stranded(death), confirmation);
                 }
                 return Ok(Fate::Stranded);
             }
-            match letters.filter(|_| !must_stay) {
+            match letters {
                 Some(letters) => {
                     let original = Original { held, confirmation, missing: AtomicUsize::new(letters.len()) };
                     self.send_copies(queue, letters, places, Arc::new(original)).await?;

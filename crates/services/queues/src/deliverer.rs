@@ -101,7 +101,7 @@ impl Deliverer {
     }
 
     fn shown_returns(&self, queue: &Queue, returns: u32) -> u32 {
-        if queue.counts_deliveries() || self.queues.engine.0.counts_classic_deliveries { returns } else { 0 }
+        if queue.counts_deliveries() { returns } else { 0 }
     }
 
     /// Returns the number for the header `x-delivery-count` of a dead letter, or 0.

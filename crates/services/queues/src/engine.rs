@@ -82,8 +82,6 @@ pub(crate) struct Shared {
     pub(crate) reported: ReportedLogs,
     pub(crate) idle_producers: Mutex<Vec<Producer>>,
     pub(crate) stream_consumers: ConsumerCounts,
-    /// The setting `amqp.classic_delivery_count`.
-    pub(crate) counts_classic_deliveries: bool,
     pub(crate) stopping: CancellationToken,
 }
 
@@ -95,7 +93,6 @@ impl QueueEngine {
         gateway: Gateway,
         forwarding: Forwarding,
         memory: OutboundBudget,
-        counts_classic_deliveries: bool,
         stopping: CancellationToken,
     ) -> Self {
         let calls = CoordinatorCalls::new(Arc::clone(&broker), forwarding.clone());
@@ -118,7 +115,6 @@ impl QueueEngine {
             detached: DetachedWork::new(stopping.clone()),
             oldest: OldestMessages::default(),
             traffic: Traffic::default(),
-            counts_classic_deliveries,
             stopping,
         });
         let reporting = Arc::clone(&shared);

@@ -180,8 +180,7 @@ pub(crate) async fn find_extent(
     let listed = list_offsets(broker, forwarding, Origin::Client, request).await?;
     let mut results = listed.results.into_iter();
     let (start, end) = (found(results.next())?, found(results.next())?);
-    // Leaders up to version 0.3 report only the gaps of transactions.
-    let may_have_gaps = end.log_ends().may_have_gaps() || broker.queues().is_compacted(queue.id);
+    let may_have_gaps = end.log_ends().may_have_gaps();
     let log = PartitionLog {
         partition: queue.partition_id(),
         start: Offset(start.offset.unwrap_or_default()),

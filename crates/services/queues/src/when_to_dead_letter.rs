@@ -40,8 +40,7 @@ pub(crate) fn death_before_delivery(
     // The coordinator applies the limit when a message returns, so a new policy spares those that wait. Only the queue's
     // own limit applies to them too, because `queue alter` promises that.
     let exceeds = |options: &QueueOptions| options.delivery_limit.is_some_and(|limit| attempt.returns > limit);
-    let is_dead =
-        exceeds(&queue.properties.options) && (exceeds(queue.own_options()) || !broker.queues().can_strand());
+    let is_dead = exceeds(&queue.properties.options) && exceeds(queue.own_options());
     is_dead.then_some(Death::DeliveryLimit)
 }
 

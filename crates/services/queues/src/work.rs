@@ -14,7 +14,6 @@ use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{LeaseAction, LeaseId, LeaseUpdate};
 use highwater_gateway::to;
 use highwater_types::limits::SHARE_LEASE_MS_MAX;
-use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{ErrorCode, Offset};
 
 use crate::calls::broker_error;
@@ -42,14 +41,6 @@ struct WorkQueue {
 impl WorkQueue {
     async fn find(queues: QueueSession, name: &str) -> Result<Self, BrokerError> {
         let grant = queues.find(to::Consume, name).await.map_err(broker_error)?;
-        if !queues.broker.groups().supports_leases() {
-            // Another node may have learned of the new feature level first.
-            queues.broker.cluster().refresh().await?;
-        }
-        if !queues.broker.groups().supports_leases() {
-            let message = format!("leases need feature level 19: use TakeMessages, or {RAISE_FEATURE_LEVEL}");
-            return Err(BrokerError::new(ErrorCode::Unsupported, message));
-        }
         let topic = grant.topic();
         topic.check_removable()?;
         Ok(Self { group: GroupName::new(topic.name.as_str())?, queues, grant, topic })

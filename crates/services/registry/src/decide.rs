@@ -31,13 +31,11 @@ pub(crate) struct Draft<'a> {
     /// Only for schemas that are in the log: another writer may give a drafted id to another schema.
     parsed: &'a ParsedSchemas,
     numbering: Numbering,
-    /// False while a node could not read them from a stored text.
-    pub(crate) keeps_map_positions: bool,
 }
 
 impl<'a> Draft<'a> {
     pub(crate) fn new(catalog: Catalog, parsed: &'a ParsedSchemas, numbering: Numbering) -> Self {
-        Self { catalog, changes: Vec::new(), parsed, numbering, keeps_map_positions: true }
+        Self { catalog, changes: Vec::new(), parsed, numbering }
     }
 
     pub(crate) fn catalog(&self) -> &Catalog {

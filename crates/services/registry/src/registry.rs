@@ -213,8 +213,6 @@ impl Registry {
         decide: &Decide<T>,
     ) -> Result<(T, Vec<Change>), BrokerError> {
         let mut draft = Draft::new(catalog.clone(), &self.0.parsed, numbering);
-        draft.keeps_map_positions =
-            self.0.broker.topics().schemas_topic().is_some_and(|it| it.keeps_map_positions);
         let answer = decide(&mut draft)?;
         if draft.catalog().memory_bytes() > catalog.memory_bytes().max(self.0.stored_bytes_max) {
             return Err(refused(format!(

@@ -150,9 +150,10 @@ pub enum CliError {
     #[error("node {node} must not stop now: {dangers}")]
     MustNotStop { node: u64, dangers: String, is_in_maintenance: bool },
     #[error(
-        "the responding node is too old to tell whether a node may stop; upgrade it, or use `highwater cluster status`"
+        "the cluster has feature level {level}, and this version joins it only from level {needed}: stop all nodes and \
+         start them with this version, or upgrade one release at a time"
     )]
-    NoStopCheck,
+    TooOldForRollingUpgrade { level: u32, needed: u32 },
     #[error("{partition} is not on the planned nodes: its move was changed or cancelled")]
     NotPlacedAsPlanned { partition: String },
     #[error("cannot {doing} {name}: {cause}")]

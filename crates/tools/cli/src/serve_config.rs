@@ -15,8 +15,6 @@ pub struct ServeConfig {
     pub is_standalone: bool,
     /// A file or directory for `highwater apply`, whose missing objects the node creates before it is ready.
     pub apply_file: Option<PathBuf>,
-    /// Whether classic queues add the header `x-delivery-count` too.
-    pub amqp_classic_delivery_count: bool,
     /// Log filter, such as `info,highwater_storage=debug`.
     pub log_level: String,
     /// Applies to the log on stderr.
@@ -44,7 +42,6 @@ impl ServeConfig {
             journal_dir: None,
             is_standalone: false,
             apply_file: None,
-            amqp_classic_delivery_count: false,
             log_level: String::new(),
             log_format: LogFormat::Text,
             otlp_endpoint: None,

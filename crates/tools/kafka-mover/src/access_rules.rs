@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use highwater_access::{ADMIN, AddressRange, RuleUser, why_name_is_unmatchable, why_user_is_unmatchable};
 use highwater_client::Admin;
 use highwater_client::v1::{AccessOperation as Operation, AccessRule, ResourceKind};
-use highwater_controller::FeatureLevel;
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::acl_codes::{ALLOW, ANY, PREFIXED, resource_types};
 use highwater_kafka_wire::messages::describe_acls::{
@@ -232,15 +231,7 @@ impl AccessRules {
     /// A rule only means the same if its name stands for the same clients.
     async fn compare_logins(&mut self, kafka: &Kafka, admin: &Admin) -> Result<(), MoveError> {
         let (status, settings) = (admin.cluster_status().await?, admin.cluster_settings().await?);
-        // A node of an earlier version would ignore a deny rule for a subject or a group.
-        let is_upgraded = status.feature_level >= FeatureLevel::IDENTITIES.0;
-        let Some(own) = settings.into_iter().find(|setting| is_upgraded && setting.name == SUBJECT_MAPPING)
-        else {
-            self.problems.push(
-                "access rules need this version on all of Highwater's nodes: finish the upgrade".to_owned(),
-            );
-            return Ok(());
-        };
+        let own = settings.into_iter().find(|setting| setting.name == SUBJECT_MAPPING).unwrap_or_default();
         self.problems.extend(other_mapping(&settings::of_a_broker(kafka).await?, &own.value));
         if self.all.iter().any(|rule| RuleUser::Named(rule.user.clone()).is_group()) {
             self.warnings

@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use highwater_consensus::RaftGroup;
 use highwater_consumer_groups::{GroupName, GroupsError};
-use highwater_controller::{FeatureLevel, MetadataImage};
+use highwater_controller::MetadataImage;
 use highwater_group_coordinator::{CoordinatorError, Shard};
 use highwater_node_runtime::cluster::leader_hint;
 use highwater_node_runtime::coordinator_error::explain;
 use highwater_node_runtime::error::{BrokerError, LeaderHint};
 use highwater_types::topic_name::GROUPS_TOPIC;
-use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{ErrorCode, NodeId, PartitionId};
 use tokio::time::timeout;
 
@@ -157,14 +156,6 @@ impl ConsumerGroups {
         let image = self.cluster.image();
         if image.topic_by_name(GROUPS_TOPIC).is_some() {
             return Ok(());
-        }
-        let level = image.cluster().map_or(FeatureLevel(0), |cluster| cluster.feature_level);
-        if level < FeatureLevel::CONSUMER_GROUPS {
-            let message = format!(
-                "consumer groups need feature level {}, and the cluster is at {level}: {RAISE_FEATURE_LEVEL}",
-                FeatureLevel::CONSUMER_GROUPS
-            );
-            return Err(BrokerError::new(ErrorCode::Unsupported, message));
         }
         let request = CreateTopic {
             name: GROUPS_TOPIC.to_owned(),

@@ -6,10 +6,8 @@ use highwater_consumer_groups::{
     Epoch, GroupName, GroupsError, GroupsState, HeartbeatRequest, JoinRequest, LeaveRequest, MemberAnswer,
     MemberId, Subscription,
 };
-use highwater_controller::FeatureLevel;
 use highwater_node_runtime::error::BrokerError;
 use highwater_types::ErrorCode;
-use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use tokio::time::{sleep, timeout};
 
 use super::ConsumerGroups;
@@ -40,26 +38,6 @@ impl ConsumerGroups {
         let shard = self.shard(&request.group).await?.ok_or_else(|| no_coordinator(&request.group))?;
         self.refresh_until_topics_known(&request.subscription).await;
         shard.join(request).await.map_err(|error| self.explain(error))
-    }
-
-    /// Checks that no coordinator would ignore the session timeout in a member's join.
-    ///
-    /// # Errors
-    /// Returns `UNSUPPORTED` until the cluster's upgrade is complete.
-    pub fn check_own_session_timeouts(&self) -> Result<(), BrokerError> {
-        if self.cluster.image().has_level(FeatureLevel::LEASES) {
-            return Ok(());
-        }
-        let message = format!(
-            "a member with a lease needs feature level {}: use GroupSession, or {RAISE_FEATURE_LEVEL}",
-            FeatureLevel::LEASES
-        );
-        Err(BrokerError::new(ErrorCode::Unsupported, message))
-    }
-
-    /// Returns whether every leader can encode the records for a `Poll`.
-    pub fn supports_encoded_records(&self) -> bool {
-        self.cluster.image().has_level(FeatureLevel::ENCODED_RECORDS)
     }
 
     /// Keeps a member alive and notifies it of changes. Returns immediately if something has changed, or if the

@@ -116,7 +116,7 @@ impl ConsumerGroups {
         .await
     }
 
-    /// See [`Coordinator::grant_leases`]. Requires [`ConsumerGroups::supports_leases`].
+    /// See [`Coordinator::grant_leases`].
     ///
     /// # Errors
     /// After an error, the records may or may not be leased. The request is safe to retry.

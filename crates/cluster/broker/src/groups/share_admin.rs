@@ -6,7 +6,6 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use highwater_consumer_groups::share::{QueueLength, QueueState};
 use highwater_consumer_groups::{Coordinator, GroupName, GroupsError, TopicPartitions};
-use highwater_controller::FeatureLevel;
 use highwater_node_runtime::error::BrokerError;
 use highwater_routing::{HostName, Queue};
 use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
@@ -142,18 +141,6 @@ impl ConsumerGroups {
         let Some(shard) = self.shard(&name).await? else { return Err(refused(&unknown)) };
         let look = move |coordinator: &Coordinator| describe(coordinator, &name).ok_or(unknown);
         shard.read_coordinator(look).await.map_err(|error| self.explain(error))
-    }
-
-    /// Returns whether all nodes of the cluster support share groups.
-    pub fn supports_share(&self) -> bool {
-        let image = self.cluster.image();
-        image.cluster().is_some_and(|cluster| cluster.feature_level >= FeatureLevel::QUEUES)
-    }
-
-    /// Returns whether all nodes of the cluster support leases.
-    pub fn supports_leases(&self) -> bool {
-        let image = self.cluster.image();
-        image.cluster().is_some_and(|cluster| cluster.feature_level >= FeatureLevel::LEASES)
     }
 
     /// Returns the id and the number of partitions of each topic. Skips topics that do not exist.

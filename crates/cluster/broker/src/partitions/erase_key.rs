@@ -10,7 +10,7 @@ use highwater_node_runtime::request::TopicRef;
 use highwater_partition::ErasedKey;
 use highwater_records::partition_for_key;
 use highwater_types::limits::ADMIN_TIMEOUT_MS;
-use highwater_types::{ErrorCode, Offset, PartitionIndex, TopicId};
+use highwater_types::{Offset, PartitionIndex, TopicId};
 use tokio::time::Instant;
 
 use super::Partitions;
@@ -44,7 +44,6 @@ impl Partitions {
         key: Bytes,
         since: Option<Offset>,
     ) -> Result<ErasedKey, BrokerError> {
-        self.check_erasure()?;
         let route = self.route(topic, index)?;
         let deadline = Instant::now() + Duration::from_millis(ADMIN_TIMEOUT_MS);
         let erased = route
@@ -77,21 +76,5 @@ impl Partitions {
                 .await?;
         }
         Ok(())
-    }
-
-    /// Checks that all nodes can erase a key.
-    ///
-    /// # Errors
-    /// Returns `UNSUPPORTED` otherwise.
-    pub fn check_erasure(&self) -> Result<(), BrokerError> {
-        let level = FeatureLevel::KEY_ERASURE;
-        if self.cluster.image().has_level(level) {
-            return Ok(());
-        }
-        let message = format!(
-            "a key can be erased once the cluster has feature level {level}: upgrade all nodes to version 0.6, and do \
-             not hold the level"
-        );
-        Err(BrokerError::new(ErrorCode::Unsupported, message))
     }
 }

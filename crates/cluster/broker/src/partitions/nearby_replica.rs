@@ -1,7 +1,6 @@
 //! Lets a consumer read from a replica in its own rack (KIP-392). The leader sends the consumer to such a follower. The
 //! follower serves committed records while it is in sync, and otherwise sends the consumer back with `NOT_LEADER`.
 
-use highwater_controller::FeatureLevel;
 use highwater_partition::ReadFrom;
 use highwater_types::{NodeId, PartitionId};
 
@@ -10,12 +9,7 @@ use super::{Partitions, Route};
 impl Partitions {
     /// Returns the follower among `near` that a consumer should read from instead of this node.
     pub(super) fn nearby_follower(&self, route: &Route, near: &[NodeId]) -> Option<NodeId> {
-        // Nodes of earlier versions would send the consumer straight back.
-        if near.is_empty()
-            || route.partition.is_compacted()
-            || near.contains(&self.cluster.node())
-            || !self.cluster.image().has_level(FeatureLevel::SELF_CARE)
-        {
+        if near.is_empty() || route.partition.is_compacted() || near.contains(&self.cluster.node()) {
             return None;
         }
         let lagging = self.leaders.out_of_sync(id(route));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_controller::{FeatureLevel, MetadataImage, PartitionPhase, TopicRecord};
+use highwater_controller::{MetadataImage, PartitionPhase, TopicRecord};
 use highwater_node_runtime::cluster::find_topic;
 use highwater_node_runtime::error::BrokerError;
 use highwater_node_runtime::request::TopicRef;
@@ -79,12 +79,12 @@ impl WriteTarget {
         self.topic.partitions.get(partition as usize).is_some_and(|it| it.phase == PartitionPhase::Creating)
     }
 
-    /// Returns the size up to which an uncompressed batch fits the topic. `None` unless all nodes split batches.
-    pub fn split_bytes(&self) -> Option<usize> {
-        self.image.has_level(FeatureLevel::WRITER_TOKENS_2).then(|| plain_bytes_max(&self.topic.config))
+    /// Returns the size up to which an uncompressed batch fits the topic.
+    pub fn split_bytes(&self) -> usize {
+        plain_bytes_max(&self.topic.config)
     }
 
-    /// A node with an older version may not know the topic or all of its partitions.
+    /// A node with older metadata may not know the topic or all of its partitions.
     pub fn metadata_version(&self) -> u64 {
         self.image.version().0
     }
@@ -97,10 +97,5 @@ impl WriteTarget {
         let error = PartitionError::NotKeyed;
         let refusal = || BrokerError::new(error.code(), error.to_string()).with_topic(self.name());
         self.topic.config.is_keyed.then_some(()).ok_or_else(refusal)
-    }
-
-    /// Returns whether all nodes know tokens and expected offsets.
-    pub fn has_conditions(&self) -> bool {
-        self.image.has_level(FeatureLevel::WRITE_CONDITIONS)
     }
 }

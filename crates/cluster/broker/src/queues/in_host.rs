@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_controller::{FeatureLevel, MetadataImage};
+use highwater_controller::MetadataImage;
 use highwater_routing::{
     Argument, Arguments, Binding, ConnectionId, Destination, Exchange, ExchangeProperties, Field, HostChange,
     HostId, HostName, Policy, Queue, QueueProperties, Routing, RoutingChange, RoutingError, RoutingKeys,
@@ -65,14 +65,7 @@ impl HostQueues<'_> {
     ///
     /// # Errors
     /// Returns an error if the exchange exists with different properties, or if the metadata cannot be changed.
-    pub async fn declare_exchange(
-        &self,
-        name: &str,
-        mut properties: ExchangeProperties,
-    ) -> Result<(), QueueError> {
-        if !self.stores_arguments().await? {
-            properties.arguments.clear();
-        }
+    pub async fn declare_exchange(&self, name: &str, properties: ExchangeProperties) -> Result<(), QueueError> {
         self.change(RoutingChange::DeclareExchange { name: name.into(), properties }).await
     }
 
@@ -104,12 +97,9 @@ impl HostQueues<'_> {
     pub async fn declare_queue(
         &self,
         name: &str,
-        mut properties: QueueProperties,
+        properties: QueueProperties,
     ) -> Result<(QueueOnTopic, bool), QueueError> {
         self.delete_if_abandoned(name).await?;
-        if !self.stores_arguments().await? {
-            properties.forget_ignored_arguments(name);
-        }
         let is_new = self.known_queue(name).is_none();
         let change = RoutingChange::DeclareQueue(Queue::new(self.host.clone(), name, properties));
         let created = self.all.commit(&[HostChange::Routing { host: self.host.clone(), change }]).await?;
@@ -271,15 +261,6 @@ impl HostQueues<'_> {
                 self.all.hosts().queue(&self.host, name).map_or(Ok(()), |queue| queue.check_owner(connection))
             }
         }
-    }
-
-    /// Returns whether all nodes store arguments. The last of them may just have been upgraded.
-    async fn stores_arguments(&self) -> Result<bool, QueueError> {
-        let has_level = || self.all.cluster.image().has_level(FeatureLevel::VIRTUAL_HOSTS);
-        if !has_level() {
-            self.all.cluster.refresh().await?;
-        }
-        Ok(has_level())
     }
 
     fn routing<'i>(&self, image: &'i MetadataImage) -> Result<&'i Routing, RoutingError> {

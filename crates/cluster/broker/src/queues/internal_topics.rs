@@ -1,7 +1,6 @@
 //! The internal topics that store messages outside of their queues: delayed messages, and copies of stragglers. Each is
 //! created when it is first needed.
 
-use highwater_controller::FeatureLevel;
 use highwater_node_runtime::error::BrokerError;
 use highwater_types::TopicId;
 use highwater_types::limits::DELAY_LEVELS;
@@ -11,19 +10,9 @@ use super::Queues;
 use crate::topics::InternalTopic;
 
 /// Each partition is a level that messages pass through until their delay is over.
-const DELAYED: InternalTopic = InternalTopic {
-    name: DELAYED_TOPIC,
-    partitions: DELAY_LEVELS,
-    level: FeatureLevel::DELAYED_MESSAGES,
-    purpose: "messages cannot be delayed",
-};
+const DELAYED: InternalTopic = InternalTopic { name: DELAYED_TOPIC, partitions: DELAY_LEVELS };
 
-const STRAGGLERS: InternalTopic = InternalTopic {
-    name: STRAGGLERS_TOPIC,
-    partitions: 1,
-    level: FeatureLevel::STRAGGLERS,
-    purpose: "finished messages behind an unfinished one cannot be deleted",
-};
+const STRAGGLERS: InternalTopic = InternalTopic { name: STRAGGLERS_TOPIC, partitions: 1 };
 
 impl Queues {
     /// Returns the topic for delayed messages, or `None` if it does not exist yet. It exists if there is a delayed

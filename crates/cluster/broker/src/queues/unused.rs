@@ -31,13 +31,9 @@ impl Queues {
         is_unused: impl Future<Output = Result<bool, BrokerError>>,
     ) -> Result<bool, QueueError> {
         let Some(epoch) = self.deletion_epoch(queue) else { return Ok(true) };
-        if self.cluster.image().has_level(FeatureLevel::ANNOUNCED_DELETIONS) {
-            self.take_step(queue, epoch, DeletionStep::Announce).await?;
-            if self.deletion_epoch(queue) == Some(epoch.announced()) && is_unused.await? {
-                self.take_step(queue, epoch.announced(), DeletionStep::Delete).await?;
-            }
-        } else if is_unused.await? {
-            self.delete_queue(queue).await?;
+        self.take_step(queue, epoch, DeletionStep::Announce).await?;
+        if self.deletion_epoch(queue) == Some(epoch.announced()) && is_unused.await? {
+            self.take_step(queue, epoch.announced(), DeletionStep::Delete).await?;
         }
         Ok(self.deletion_epoch(queue).is_none())
     }

@@ -1,8 +1,6 @@
 //! The internal topics that store records. Each is created when it is first needed.
 
-use highwater_controller::FeatureLevel;
 use highwater_node_runtime::error::BrokerError;
-use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use highwater_types::{ErrorCode, TopicId};
 
 use super::{CreateTopic, Topics};
@@ -14,9 +12,6 @@ const SETTINGS: [(&str, &str); 3] =
 pub(crate) struct InternalTopic {
     pub(crate) name: &'static str,
     pub(crate) partitions: u32,
-    pub(crate) level: FeatureLevel,
-    /// What is impossible without the topic.
-    pub(crate) purpose: &'static str,
 }
 
 impl Topics {
@@ -27,12 +22,6 @@ impl Topics {
     pub(crate) async fn ensure_internal(&self, topic: &InternalTopic) -> Result<(), BrokerError> {
         if self.find_internal(topic).is_some() {
             return Ok(());
-        }
-        let image = self.cluster.image();
-        let level = image.cluster().map_or(FeatureLevel(0), |cluster| cluster.feature_level);
-        if level < topic.level {
-            let message = format!("{} at this feature level: {RAISE_FEATURE_LEVEL}", topic.purpose);
-            return Err(BrokerError::new(ErrorCode::Unsupported, message));
         }
         let request = CreateTopic {
             name: topic.name.to_owned(),

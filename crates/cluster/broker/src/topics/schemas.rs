@@ -1,26 +1,19 @@
 //! The topic of the schema registry.
 
 use futures_util::future::BoxFuture;
-use highwater_controller::{FeatureLevel, RestoreTime};
+use highwater_controller::RestoreTime;
 use highwater_node_runtime::error::BrokerError;
 use highwater_types::topic_name::SCHEMAS_TOPIC;
 
 use super::{InternalTopic, Topics};
 
-const SCHEMAS: InternalTopic = InternalTopic {
-    name: SCHEMAS_TOPIC,
-    partitions: 1,
-    level: FeatureLevel::SCHEMAS,
-    purpose: "schemas cannot be stored",
-};
+const SCHEMAS: InternalTopic = InternalTopic { name: SCHEMAS_TOPIC, partitions: 1 };
 
 /// What the metadata says about the registry's topic. Nothing deletes or replaces it.
 #[derive(Debug, Clone, Copy)]
 pub struct SchemasTopic {
     /// When the cluster was last restored or recovered. The topic may have lost its newest records then.
     pub restored_at: Option<RestoreTime>,
-    /// Whether all nodes understand a Protobuf schema that states the positions of its maps.
-    pub keeps_map_positions: bool,
 }
 
 impl Topics {
@@ -35,13 +28,10 @@ impl Topics {
             None => image.backup().restored_from.map(|_| topic.created_at),
         };
         let recovered_at = cluster.recoveries.last().map(|recovery| recovery.at);
-        Some(SchemasTopic {
-            restored_at: restored_at.max(recovered_at).map(RestoreTime),
-            keeps_map_positions: cluster.feature_level >= FeatureLevel::MAP_POSITIONS,
-        })
+        Some(SchemasTopic { restored_at: restored_at.max(recovered_at).map(RestoreTime) })
     }
 
-    /// Creates the topic if it does not exist yet. Fails with `UNSUPPORTED` while some node has no registry.
+    /// Creates the topic if it does not exist yet.
     pub fn ensure_schemas_topic(&self) -> BoxFuture<'_, Result<(), BrokerError>> {
         Box::pin(self.ensure_internal(&SCHEMAS))
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use highwater_access::{AccessRule, AccountChange, Authority, Quota, QuotaEntity, ScramCredential};
-use highwater_controller::{AccessRecords, FeatureLevel, MetadataCommand};
+use highwater_controller::{AccessRecords, MetadataCommand};
 use highwater_types::{ErrorCode, NodeId, TimestampMs};
 
 use super::Cluster;
@@ -16,12 +16,6 @@ impl Cluster {
     /// Returns the users, access rules and quotas in this node's metadata.
     pub fn access(&self) -> Arc<AccessRecords> {
         Arc::clone(self.image().access())
-    }
-
-    /// Returns true if the cluster might still include nodes of an earlier release. These nodes send requests
-    /// to other nodes on the client port instead of the peer port.
-    pub fn may_have_released_nodes(&self) -> bool {
-        !self.known.all_serve_calls_on_peer_port()
     }
 
     /// Returns whether the node is in the cluster's metadata.
@@ -61,7 +55,7 @@ impl Cluster {
     /// Returns an error if the metadata cannot be changed.
     pub(super) async fn revoke_before_rejoin(&self, node: NodeId) -> Result<(), BrokerError> {
         let removed_at = self.known.removed_at(node);
-        match removed_at.filter(|_| !self.has_node(node) && !self.may_have_released_nodes()) {
+        match removed_at.filter(|_| !self.has_node(node)) {
             Some(removed_at) => {
                 self.revoke_certificates(&AccessRecords::revoked_node(node), removed_at).await.map(drop)
             }
@@ -116,11 +110,6 @@ impl Cluster {
     pub async fn set_user(&self, name: &str, credentials: Vec<ScramCredential>) -> Result<u64, BrokerError> {
         let command = MetadataCommand::SetUser { name: name.to_owned(), credentials };
         Ok(self.propose(&command).await?.version.0)
-    }
-
-    /// Returns whether all nodes keep [`highwater_access::Account::is_named_admin`].
-    pub fn can_name_admin(&self) -> bool {
-        self.image().has_level(FeatureLevel::RABBITMQ_PARITY)
     }
 
     /// Changes RabbitMQ's accounts in order. On return, all reachable nodes know the changes.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_controller::{AccessRecords, FeatureLevel, MetadataImage};
+use highwater_controller::{AccessRecords, MetadataImage};
 use highwater_types::{Incarnation, NodeId, TimestampMs};
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -91,18 +91,9 @@ impl KnownNodes {
         }
     }
 
-    /// Returns true if all nodes accept calls from other nodes on their peer port. Nodes that run an older
-    /// version use the client port for these calls.
-    pub fn all_serve_calls_on_peer_port(&self) -> bool {
-        self.metadata.image().has_level(FeatureLevel::CALLS_ON_PEER_PORT)
-    }
-
     /// Returns the peer address of the node with the given client address. Returns `None` if the node is
-    /// unknown or might not accept calls on its peer port. The caller must then use the client address.
+    /// unknown. The caller must then use the client address.
     pub fn address_for_calls(&self, client_address: &str) -> Option<String> {
-        if !self.all_serve_calls_on_peer_port() {
-            return None;
-        }
         let image = self.metadata.image();
         let node = image.nodes().find(|node| {
             node.addresses.get(CLIENT_LISTENER).is_some_and(|address| address == client_address)

@@ -1,13 +1,13 @@
 //! Registers this node with the cluster, keeps it registered, and detects its removal.
 //!
-//! A node holds the feature level by registering as if it supported no newer one. Metadata leaders of every version
+//! A node holds the feature level by registering as if it supported no newer one. Metadata leaders
 //! respect that, also while the node is down.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use highwater_controller::{FeatureLevel, MetadataCommand, NodeRegistration};
+use highwater_controller::{FeatureLevel, MetadataCommand, MetadataImage, NodeRegistration};
 use highwater_types::{ErrorCode, limits};
 use tokio::time::{Instant, sleep};
 
@@ -29,13 +29,15 @@ const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(3);
 
 impl Cluster {
     /// Registers this node, bootstrapping the cluster first if necessary. Returns once this node has the
-    /// cluster's metadata. A node that is already registered updates its registration in the background.
+    /// cluster's metadata, at a level that it can serve. A node that is already registered updates its registration in the
+    /// background.
     pub(crate) async fn join(self: &Arc<Self>) -> Result<(), BrokerError> {
         if self.is_founder && self.image().cluster().is_none() && self.metadata_group.is_sole_voter() {
             let (cluster, at) = (self.id, self.clock.now());
             let born = MetadataCommand::ClusterBorn { cluster, feature_level: self.feature_level_max(), at };
             self.propose(&born).await?;
         }
+        self.wait_for_served_level().await?;
         let is_known =
             self.image().node(self.own.id).is_some_and(|node| node.incarnation == self.own.incarnation);
         if is_known && !self.metadata_group.is_sole_voter() {
@@ -43,7 +45,35 @@ impl Cluster {
             tokio::spawn(async move { cluster.register_again().await });
             return Ok(());
         }
-        self.register_until_accepted().await
+        self.register_until_accepted().await?;
+        // A new node learns the level only now.
+        self.wait_for_served_level().await
+    }
+
+    /// Waits until the metadata leader has raised the cluster of an old release.
+    async fn wait_for_served_level(&self) -> Result<(), BrokerError> {
+        let old_level = |image: &MetadataImage| {
+            image
+                .cluster()
+                .map(|cluster| cluster.feature_level)
+                .filter(|level| *level < FeatureLevel::OLDEST_SERVED)
+        };
+        let mut images = self.watch();
+        while let Some(level) = old_level(&self.image()) {
+            let obstacle = format!(
+                "the cluster has feature level {level}, and this version serves from level {}: stop the nodes that run \
+                 another version, and start them with this one. The level rises once a majority runs",
+                FeatureLevel::OLDEST_SERVED
+            );
+            self.known.obstacle.send_replace(Some(obstacle.clone()));
+            tokio::select! {
+                () = self.stopping.cancelled() => return Err(BrokerError::stopping()),
+                _ = images.wait_for(|image| old_level(image).is_none()) => {}
+                () = sleep(STILL_WAITING) => tracing::warn!("{obstacle}"),
+            }
+            self.known.obstacle.send_replace(None);
+        }
+        Ok(())
     }
 
     /// Returns whether a majority of the metadata group has accepted this process, which then had the newest metadata.

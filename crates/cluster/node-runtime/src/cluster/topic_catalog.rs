@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use highwater_consumer_groups::share::QueueRules;
 use highwater_consumer_groups::{GroupName, GroupTimeouts, TopicCatalog, TopicPartitions};
-use highwater_controller::{FeatureLevel, MetadataImage, TopicRecord};
+use highwater_controller::{MetadataImage, TopicRecord};
 use highwater_group_coordinator::{Catalog, CoordinatorError, Topics};
 use highwater_routing::Overflow;
 use highwater_types::dynamic_settings::{
@@ -56,7 +56,7 @@ impl TopicCatalog for ImageCatalog {
 
     fn queue_rules(&self, topic: TopicId) -> Option<QueueRules> {
         let properties = &self.0.hosts().queue_of_topic(topic).filter(|queue| !queue.is_stream())?.properties;
-        let (options, has_parity) = (&properties.options, self.0.has_level(FeatureLevel::RABBITMQ_PARITY));
+        let options = &properties.options;
         let drops_oldest = options.overflow == Overflow::DropHead;
         let messages_max = options.messages_max.filter(|_| drops_oldest);
         // Compaction removes messages that the coordinator still counts, so the upkeep must measure such a queue.
@@ -69,9 +69,9 @@ impl TopicCatalog for ImageCatalog {
             has_single_consumer: options.has_single_active_consumer,
             has_priorities: options.priority_max.is_some(),
             is_ordered: options.order_by.is_some(),
-            returns_max: options.delivery_limit.filter(|_| has_parity),
+            returns_max: options.delivery_limit,
             // A durable queue stays, as it does when RabbitMQ restarts.
-            logs_first_consumer: has_parity && properties.is_auto_delete && !properties.is_durable,
+            logs_first_consumer: properties.is_auto_delete && !properties.is_durable,
         })
     }
 
@@ -101,26 +101,6 @@ impl TopicCatalog for ImageCatalog {
         // A new topic with the name needs the share group for itself.
         let deleted = self.0.deleted_topic(topic).filter(|deleted| deleted.queue.is_some());
         deleted.is_some_and(|deleted| self.0.topic_by_name(deleted.name.as_str()).is_none())
-    }
-
-    fn is_topic_begun_known(&self) -> bool {
-        self.0.has_level(FeatureLevel::GROUP_TOPICS_BEGUN)
-    }
-
-    fn is_classic_known(&self) -> bool {
-        self.0.has_level(FeatureLevel::CLASSIC_GROUPS)
-    }
-
-    fn is_share_known(&self) -> bool {
-        self.0.has_level(FeatureLevel::QUEUES)
-    }
-
-    fn are_large_groups_known(&self) -> bool {
-        self.0.has_level(FeatureLevel::LARGE_GROUPS)
-    }
-
-    fn are_transactional_members_known(&self) -> bool {
-        self.0.has_level(FeatureLevel::TRANSACTIONAL_MEMBERS)
     }
 
     fn starts_at_end(&self, group: &GroupName) -> bool {

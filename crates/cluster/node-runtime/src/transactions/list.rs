@@ -1,7 +1,6 @@
 //! Lists the transactions of several shards.
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_controller::FeatureLevel;
 use highwater_transactions::{
     Call, List, Listing, Transaction, TransactionFilter, TransactionKey, shard_of_producer,
 };
@@ -72,10 +71,6 @@ impl Transactions {
 
     async fn list_shards(&self, shards: Vec<PartitionIndex>, filter: TransactionFilter) -> TransactionList {
         let mut list = TransactionList::default();
-        // Older nodes do not know the call.
-        if !self.cluster.image().has_level(FeatureLevel::TRANSACTIONS) {
-            return list;
-        }
         for listing in join_all(shards.into_iter().map(|shard| self.list_shard(shard, filter))).await {
             match listing {
                 Ok(listing) => list.transactions.extend(listing.transactions),

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::FuturesUnordered;
-use highwater_controller::{FeatureLevel, MetadataImage};
+use highwater_controller::MetadataImage;
 use highwater_partition::PartitionError;
 use highwater_transactions::{Markers, TransactionKey, shard_of_producer};
 use highwater_types::{Marker, NodeId, PartitionId, ProducerEpoch, Term, mutant};
@@ -114,14 +114,6 @@ impl Transactions {
             return false;
         }
         markers.participants.retain(|participant| may_return(&image, *participant) && !mutant!(MarkersNotOwed));
-        if !markers.participants.is_empty() && !image.has_level(FeatureLevel::OWED_MARKERS) {
-            tracing::warn!(
-                id = %markers.id,
-                "a deleted topic misses a transaction's outcome, and may show another one if it is brought back; \
-                 finish the upgrade to prevent this"
-            );
-            markers.participants.clear();
-        }
         true
     }
 

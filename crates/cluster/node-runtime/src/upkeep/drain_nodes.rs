@@ -6,9 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use highwater_controller::{
-    FeatureLevel, MetadataCommand, MetadataImage, MoveReason, NodeMode, PartitionMove, plan_drain,
-};
+use highwater_controller::{MetadataCommand, MetadataImage, MoveReason, NodeMode, PartitionMove, plan_drain};
 use highwater_types::limits::MOVES_AT_ONCE;
 use highwater_types::{Clock, NodeId, PartitionId, Random};
 
@@ -84,10 +82,7 @@ impl NodeDrain {
 
     fn reassign(&self, moves: Vec<PartitionMove>) -> MetadataCommand {
         let (at, replication_factors) = (self.clock.now(), BTreeMap::new());
-        match self.cluster.image().has_level(FeatureLevel::SELF_CARE) {
-            true => MetadataCommand::MoveReplicas { moves, replication_factors, reason: MoveReason::Drain, at },
-            false => MetadataCommand::ReassignPartitions { moves, replication_factors, at },
-        }
+        MetadataCommand::MoveReplicas { moves, replication_factors, reason: MoveReason::Drain, at }
     }
 
     /// Returns the number of reassignments in progress: first those whose partition has a reachable leader,

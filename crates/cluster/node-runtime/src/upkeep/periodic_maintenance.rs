@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_controller::{FeatureLevel, TopicRecord};
+use highwater_controller::TopicRecord;
 use highwater_partition::{ArchiverOptions, Partition, RetentionPass};
 use highwater_types::dynamic_settings::{BACKUP_INTERVAL, DISK_NEARLY_FULL};
 use highwater_types::{Clock, NodeId, Offset, PartitionId, RestorePointId, TimestampMs};
@@ -123,11 +123,8 @@ impl Maintenance {
                 (true, true) => partition.end_abandoned_hold(),
             }
         }
-        if image.has_level(FeatureLevel::EARLY_LOG_START) {
-            for (id, group) in self.replicas.groups().into_iter().filter(|(_, group)| group.needs_log_starts())
-            {
-                self.moves.follow(id, group);
-            }
+        for (id, group) in self.replicas.groups().into_iter().filter(|(_, group)| group.needs_log_starts()) {
+            self.moves.follow(id, group);
         }
         self.moves.settle().await;
         if self.replicas.host().store().is_checkpoint_affordable().await || !self.has_room().await {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_controller::FeatureLevel;
 use tokio::time::{Instant, sleep};
 
 use super::periodic_maintenance::has_current_settings;
@@ -14,9 +13,6 @@ pub(super) async fn schedule_compaction(cluster: Arc<Cluster>, replicas: Arc<Loc
     let (host, started) = (replicas.host(), Instant::now());
     loop {
         sleep(every).await;
-        if !cluster.image().has_level(FeatureLevel::COMPACTION) {
-            continue;
-        }
         for partition in
             replicas.partitions().into_iter().filter(|partition| has_current_settings(&cluster, partition))
         {

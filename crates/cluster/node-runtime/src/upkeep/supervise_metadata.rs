@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_consensus::{DesiredMembers, Fitness, Member, MemberStatus};
-use highwater_controller::MetadataImage;
+use highwater_controller::{FeatureLevel, MetadataImage};
 use highwater_types::{Gather as _, NodeId};
 use tokio::time::sleep;
 
-use super::raise_feature_level::raise_feature_level;
+use super::raise_feature_level::{raise_feature_level, raise_old_cluster};
 use super::start_replica_moves::{Progress, change_members, member};
 use super::{ExclusiveQueues, NodeDrain};
 use crate::cluster::{Cluster, may_lead};
@@ -60,6 +60,12 @@ impl MetadataSupervisor {
             return Progress::Settled;
         }
         let image = cluster.image();
+        if !image.has_level(FeatureLevel::OLDEST_SERVED) {
+            if let Err(error) = raise_old_cluster(&cluster, &image).await {
+                tracing::warn!(%error, "the feature level could not be raised; trying again");
+            }
+            return Progress::Unsettled;
+        }
         raise_feature_level(&cluster, &image).await;
         self.exclusive_queues.delete_abandoned(&image).await;
         let current: BTreeSet<NodeId> = status.all_voters();

@@ -85,8 +85,8 @@ async fn a_build_without_a_common_version_is_refused_with_both_ranges() {
     let later = wire::Hello { version_min: 7, version_max: 9, identity: None, ..hello() };
     let (code, reason) = refusal(later).await;
     assert_eq!(code, RefusalCode::Version);
-    assert!(reason.contains("versions 7 to 9") && reason.contains("1 to 2"), "{reason}");
-    let (code, _) = refusal(wire::Hello { version_min: 0, version_max: 0, ..hello() }).await;
+    assert!(reason.contains("7 to 9, and 2 to 3") && reason.contains("stop all nodes"), "{reason}");
+    let (code, _) = refusal(wire::Hello { version_min: 1, version_max: 1, ..hello() }).await;
     assert_eq!(code, RefusalCode::Version);
 }
 
@@ -122,12 +122,13 @@ async fn dialled(welcome: wire::Welcome) -> Result<PeerIdentity, PeerError> {
     let ((mut reader, mut writer), (_their_reader, mut their_writer)) = (end(ours), end(theirs));
     send(&mut their_writer, FrameKind::Welcome, &welcome).await.unwrap();
     let local = Local { identity: identity_of(1), admission: &AdmitAll, certified: None, is_outsider: false };
-    dial(&mut reader, &mut writer, local, NodeId(2), Lane::Control).await.map(|(peer, _)| peer)
+    dial(&mut reader, &mut writer, local, NodeId(2), Lane::Control).await
 }
 
 #[tokio::test]
 async fn the_dialler_checks_the_identity_in_the_welcome() {
-    let welcome = |identity: PeerIdentity| wire::Welcome { version: 1, identity: Some(identity.into()) };
+    let welcome =
+        |identity: PeerIdentity| wire::Welcome { version: VERSION_MIN, identity: Some(identity.into()) };
     assert_eq!(dialled(welcome(identity_of(2))).await.unwrap(), identity_of(2));
     let error = dialled(welcome(identity_of(3))).await.unwrap_err();
     assert!(matches!(error, PeerError::OtherNode { expected: NodeId(2), found: NodeId(3) }), "{error}");

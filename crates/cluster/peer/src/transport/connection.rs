@@ -26,13 +26,12 @@ pub(super) async fn run(link: Arc<Link>) {
 
 async fn connect_and_serve(link: &Link) -> PeerError {
     let limits = &link.context.options.limits;
-    let ((peer, version), mut reader, mut writer) =
-        match tokio::time::timeout(limits.connect, connect(link)).await {
-            Ok(Ok(connected)) => connected,
-            Ok(Err(error)) => return error,
-            Err(_) => return PeerError::ConnectTimeout { waited_ms: limits.connect.as_millis() },
-        };
-    link.connected(peer, version);
+    let (peer, mut reader, mut writer) = match tokio::time::timeout(limits.connect, connect(link)).await {
+        Ok(Ok(connected)) => connected,
+        Ok(Err(error)) => return error,
+        Err(_) => return PeerError::ConnectTimeout { waited_ms: limits.connect.as_millis() },
+    };
+    link.connected(peer);
     tokio::select! {
         biased;
         // Read replies before writing requests. This cannot starve the writes, because there are never more
@@ -45,7 +44,7 @@ async fn connect_and_serve(link: &Link) -> PeerError {
 type Reader = FrameReader<ReadHalf<Box<dyn PeerStream>>>;
 type Writer = WriteHalf<Box<dyn PeerStream>>;
 
-async fn connect(link: &Link) -> Result<((PeerIdentity, u32), Reader, Writer), PeerError> {
+async fn connect(link: &Link) -> Result<(PeerIdentity, Reader, Writer), PeerError> {
     let options = &link.context.options;
     let stream = link.context.dialer.connect(&link.address).await?;
     let certified = stream.certified_node();

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use highwater_consensus::{PeerRequest, TransportError};
@@ -43,8 +43,6 @@ pub(super) struct Link {
     pub(super) write_queue: WriteQueue,
     /// Canceled when the link is closed.
     pub(super) closed: CancellationToken,
-    /// The protocol version of the latest connection to the node, on any lane. 0 before the first.
-    version: Arc<AtomicU32>,
     reachability: Arc<Reachability>,
     state: Mutex<State>,
     last_correlation: AtomicU64,
@@ -84,7 +82,6 @@ impl Link {
         lane: Lane,
         address: Arc<str>,
         reachability: Arc<Reachability>,
-        version: Arc<AtomicU32>,
     ) -> Arc<Self> {
         let limits = &context.options.limits;
         let backoff = Backoff::new(limits.redial_min, limits.redial_max(lane), Arc::clone(&context.random));
@@ -95,7 +92,6 @@ impl Link {
             context,
             write_queue: WriteQueue::default(),
             closed: CancellationToken::new(),
-            version,
             reachability,
             state: Mutex::new(State {
                 phase: Phase::Idle,
@@ -270,12 +266,11 @@ impl Link {
     }
 
     /// Marks the link as connected.
-    pub(super) fn connected(&self, peer: PeerIdentity, version: u32) {
+    pub(super) fn connected(&self, peer: PeerIdentity) {
         let mut state = self.state.lock();
         if matches!(state.phase, Phase::Connecting) {
             (state.phase, state.since) = (Phase::Connected(peer), Instant::now());
             drop(state);
-            self.version.store(version, Ordering::Relaxed);
             self.reachability.connected(self.to, &self.address);
         }
     }

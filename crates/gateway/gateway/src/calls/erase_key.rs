@@ -20,8 +20,6 @@ impl Session {
             (self.broker.partitions(), convert::topic_ref(request.topic.clone(), &request.topic_id)?);
         let index = partitions.home_of_key(&topic, &key)?;
         if let Some(leader) = Forwarding::target(&self.broker, self.origin, &request.topic, index.0) {
-            // An older leader does not know the call, and could not say why.
-            partitions.check_erasure()?;
             let PooledClient { mut client, slot: _slot } = self.forwarding.admin(&leader)?;
             let deadline = deadline_after(Duration::from_millis(limits::ADMIN_TIMEOUT_MS));
             let call = client.erase_key(self.forwarding.request(request));

@@ -16,7 +16,6 @@ use highwater_access::Transfer;
 use highwater_broker::{BrokerError, TopicRef, WriteTarget};
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
-use highwater_types::wording::RAISE_FEATURE_LEVEL;
 use prost::Message as _;
 use tokio::time::timeout;
 
@@ -52,8 +51,7 @@ impl Session {
         Box::pin(async move {
             let topic = TopicRef::named(&request.topic);
             self.rights.require(to::Produce, &topic.name)?;
-            let target = self.find_target(&topic, Resend::WholeRequest, WriteTarget::has_conditions).await?;
-            require_conditions(&target)?;
+            let target = self.find_target(&topic, Resend::WholeRequest, |_| true).await?;
             let producer = self.broker.producer_ids().allocate().await?.id;
             let token = Token::first(&target, producer, self.broker.random().next_u64());
             Ok(v1::InitWriterResponse { token: token.encode() })
@@ -89,17 +87,10 @@ impl Session {
                 self.rights.require(to::Transact, &handle.transactional_id)?;
             }
             topic.id = token.map(|token| token.topic);
-            let is_conditional = token.is_some() || request.expected_offset.is_some();
             let named = request.records.iter().filter_map(|record| record.partition).max();
             let highest = named.max(token.map(|token| token.partitions - 1)).unwrap_or(0);
-            let suffices = move |target: &WriteTarget| {
-                highest < target.partition_count() && (target.has_conditions() || !is_conditional)
-            };
-            let target = self.find_target(&topic, resend, suffices).await?;
-            if is_conditional {
-                require_conditions(&target)?;
-            }
-            // A leader of an older version would take it for a condition on the whole partition.
+            let target =
+                self.find_target(&topic, resend, move |target| highest < target.partition_count()).await?;
             if request.per_key {
                 target.require_keyed()?;
             }
@@ -151,11 +142,6 @@ impl Session {
 /// Returns whether a text is a writer's token. For fuzzers.
 pub fn is_token(text: &str) -> bool {
     Token::decode(text).is_ok()
-}
-
-fn require_conditions(target: &WriteTarget) -> Result<(), BrokerError> {
-    let message = format!("tokens and expected offsets need a higher feature level: {RAISE_FEATURE_LEVEL}");
-    if target.has_conditions() { Ok(()) } else { Err(BrokerError::new(ErrorCode::Unsupported, message)) }
 }
 
 fn is_unknown_topic(error: &BrokerError) -> bool {

@@ -48,8 +48,7 @@ impl<'a> OwnedPartitions<'a> {
     ) -> Result<Page, BrokerError> {
         let session = self.member.session;
         let mut reader = PageReader::new(session.clone(), self.next.topics.clone(), self.next.record_bytes);
-        (reader.is_encoded, reader.bytes_wanted) =
-            (session.broker.groups().supports_encoded_records(), bytes_wanted);
+        (reader.is_encoded, reader.bytes_wanted) = (true, bytes_wanted);
         reader.on_loss = OnLoss::FailPartition;
         let mut backoff = session.read_backoff();
         loop {

@@ -368,7 +368,6 @@ impl PageReader {
                 }
                 Err(error) => at.state = State::Failed(self.session.read_error(topic, at.partition, error)),
             }
-            // With an open transaction, a leader of version 0.3 reports an end that a reader cannot reach.
             if !has_news {
                 at.state = State::AtEnd;
             }

@@ -80,7 +80,6 @@ impl TopicReader {
             session.rights().require(to::Consume, name)?;
             filter.check()?;
             let partition = partition_for_key(&filter.key, session.topic_to_read(name, None, 0).await?.count).0;
-            // A leader of an older version would not know the call.
             session.broker.partitions().write_target(&TopicRef::named(name))?.require_keyed()?;
             let start = match start {
                 Start::Near(StartAt::Earliest) => Start::Exactly(Offset(AT_LOG_START)),

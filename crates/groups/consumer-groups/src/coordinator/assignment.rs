@@ -69,9 +69,6 @@ impl DecisionBuilder<'_> {
         topics: &[(TopicName, TopicPartitions)],
         members_changed: bool,
     ) -> Vec<TopicPartitions> {
-        if !self.topics.is_topic_begun_known() {
-            return Vec::new();
-        }
         let read: BTreeMap<TopicId, TopicPartitions> =
             group.head().topics.iter().map(|(_, known)| (known.topic, *known)).gather();
         let unknown = topics.iter().filter(|(_, now)| group.first_count(now.topic).is_none());

@@ -49,10 +49,7 @@ impl DecisionBuilder<'_> {
     fn note_transactional_member(&mut self, group: &GroupName, member: &MemberId) {
         let Ok(found) = self.member(group, member) else { return };
         let before = &found.description;
-        if !before.uses_transactions
-            && before.classic.is_none()
-            && self.topics.are_transactional_members_known()
-        {
+        if !before.uses_transactions && before.classic.is_none() {
             let description = MemberDescription { uses_transactions: true, ..before.clone() };
             self.log(group, GroupChange::Member(description));
         }
@@ -184,7 +181,7 @@ impl DecisionBuilder<'_> {
     /// Stores a topic's partition count when the group first uses the topic.
     pub(super) fn begin_topic(&mut self, name: &GroupName, topic: TopicId) {
         let Some(group) = self.group(name) else { return };
-        if group.first_count(topic).is_some() || !self.topics.is_topic_begun_known() {
+        if group.first_count(topic).is_some() {
             return;
         }
         // Use the partition count that the group has recorded, if there is one. The group's members might not

@@ -1,9 +1,6 @@
 //! Handles joins, heartbeats and departures of members (KIP-848).
 
-use highwater_types::limits::{
-    GROUP_MEMBERS_MAX, GROUP_SUBSCRIPTION_TOPICS_MAX_IN_UPGRADE, MEMBER_TEXT_BYTES_MAX,
-    REBALANCE_TIMEOUT_MS_MAX,
-};
+use highwater_types::limits::{GROUP_MEMBERS_MAX, MEMBER_TEXT_BYTES_MAX, REBALANCE_TIMEOUT_MS_MAX};
 
 use super::decision_builder::DecisionBuilder;
 use crate::current_assignment::{CurrentAssignment, MemberState};
@@ -14,7 +11,6 @@ use crate::ids::{GroupName, MemberId, Revision};
 use crate::reconcile::Report;
 use crate::record::{GroupChange, GroupKind, MemberDescription};
 use crate::request::{HeartbeatRequest, JoinRequest, Leave, LeaveRequest};
-use crate::subscription::Subscription;
 
 /// How a joining member gets its place in the group.
 enum JoinKind {
@@ -31,7 +27,6 @@ impl DecisionBuilder<'_> {
     pub(super) fn join(&mut self, request: &JoinRequest) -> Result<MemberAnswer, GroupsError> {
         let session_timeout = self.topics.timeouts(&request.group).session_timeout.max(request.session_timeout);
         let description = MemberDescription { session_timeout, ..describe(request)? };
-        self.check_subscription(&request.subscription)?;
         let kind = self.join_kind(request)?;
         let (group, id) = (&request.group, &request.member);
         self.make_consumer(group);
@@ -47,19 +42,6 @@ impl DecisionBuilder<'_> {
         }
         self.renew_session(group, id);
         self.answer(group, id, None)
-    }
-
-    /// Checks that all nodes can store the subscription. Nodes running older builds cannot store a subscription
-    /// without topics, or with very many.
-    fn check_subscription(&self, subscription: &Subscription) -> Result<(), GroupsError> {
-        let (topics, max) = (subscription.names().len(), GROUP_SUBSCRIPTION_TOPICS_MAX_IN_UPGRADE);
-        if topics > max && !self.topics.are_large_groups_known() {
-            return Err(GroupsError::SubscriptionSize { topics, max });
-        }
-        match subscription.is_empty() && !self.topics.is_classic_known() {
-            true => Err(GroupsError::NoTopicYet),
-            false => Ok(()),
-        }
     }
 
     /// Creates the group if it does not exist, and makes it a consumer group.
@@ -150,9 +132,6 @@ impl DecisionBuilder<'_> {
         check_heartbeat(member, request)?;
         let before = &member.description;
         let session_timeout = self.next_session_timeout(group, before);
-        if let Some(subscription) = &request.subscription {
-            self.check_subscription(subscription)?;
-        }
         if request.subscription.is_some() || session_timeout != before.session_timeout {
             let subscription = request.subscription.as_ref().unwrap_or(&before.subscription).clone();
             let description = MemberDescription { subscription, session_timeout, ..before.clone() };

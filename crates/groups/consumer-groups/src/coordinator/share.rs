@@ -14,9 +14,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use highwater_types::limits::{
-    GROUP_MEMBERS_MAX, GROUPS_MAX, SHARE_WINDOW_RECORDS, SHARE_WINDOW_RECORDS_IN_UPGRADE,
-};
+use highwater_types::limits::{GROUP_MEMBERS_MAX, GROUPS_MAX};
 use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, TopicName};
 
 pub(super) use self::ordered::take_over;
@@ -111,9 +109,6 @@ impl DecisionBuilder<'_> {
 
     fn check_share_join(&self, request: &ShareJoin) -> Result<(), GroupsError> {
         let group = &request.group;
-        if !self.topics.is_share_known() {
-            return Err(GroupsError::ShareUnsupported { group: group.clone() });
-        }
         if let Some(log) = request.logs.iter().find(|log| self.topics.by_id(log.partition.topic).is_none()) {
             return Err(GroupsError::UnknownTopic { topic: log.partition.topic });
         }
@@ -200,9 +195,6 @@ impl DecisionBuilder<'_> {
 
     /// Marks all records that no consumer holds as finished. Returns their number.
     pub(super) fn purge(&mut self, group: &GroupName, logs: &[PartitionLog]) -> Result<u64, GroupsError> {
-        if !self.topics.is_share_known() {
-            return Err(GroupsError::ShareUnsupported { group: group.clone() });
-        }
         if self.coordinator.shares.get(group).is_some_and(Dispatcher::is_claiming) {
             return Err(GroupsError::ClaimsPending { group: group.clone() });
         }
@@ -267,7 +259,7 @@ impl DecisionBuilder<'_> {
     /// Returns whether the partitions belong to a queue.
     fn is_queue(&self, logs: &[PartitionLog]) -> bool {
         let has_rules = |log: &PartitionLog| self.topics.queue_rules(log.partition.topic).is_some();
-        self.topics.is_share_known() && logs.first().is_some_and(has_rules)
+        logs.first().is_some_and(has_rules)
     }
 
     /// Assigns new records to consumers. Those that are still waiting then count towards the queue's maximum length.
@@ -345,14 +337,9 @@ impl DecisionBuilder<'_> {
     /// Assigns available records to consumers that have capacity left, and wakes these consumers.
     pub(super) fn hand_out(&mut self, group: &GroupName) {
         let queue = self.queue(group);
-        let window = if self.topics.are_large_groups_known() {
-            SHARE_WINDOW_RECORDS
-        } else {
-            SHARE_WINDOW_RECORDS_IN_UPGRADE
-        };
         let Coordinator { state, shares, .. } = &mut *self.coordinator;
         let (Some(found), Some(dispatcher)) = (state.share_group(group), shares.get_mut(group)) else { return };
-        let handed_out = dispatcher.hand_out(found, self.now, queue, window);
+        let handed_out = dispatcher.hand_out(found, self.now, queue);
         for (partition, reach) in handed_out.reached {
             self.log_share(group, partition, LedgerChange::Reached(reach));
         }

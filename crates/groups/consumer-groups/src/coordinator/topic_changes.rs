@@ -27,11 +27,7 @@ impl DecisionBuilder<'_> {
     }
 
     /// Stores the missing partition counts of topics that groups use. Older builds did not store these counts.
-    /// Does nothing until all nodes can decode the records that contain them.
     fn begin_topics_of_older_groups(&mut self) {
-        if !self.topics.is_topic_begun_known() {
-            return;
-        }
         let topics_of = |group: &Group| -> BTreeSet<TopicId> {
             let read = group.head().topics.iter().map(|(_, known)| known.topic);
             let used = read.chain(group.offsets().map(|(partition, _)| partition.topic));

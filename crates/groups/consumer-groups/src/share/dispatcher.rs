@@ -390,14 +390,12 @@ impl Dispatcher {
     }
 
     /// Assigns available records to consumers that have capacity left. If the group belongs to a queue, `queue` contains
-    /// the queue's partition and its rules, which apply only to this partition. `window` limits the held and returned
-    /// records of each partition.
+    /// the queue's partition and its rules, which apply only to this partition.
     pub(crate) fn hand_out(
         &mut self,
         group: &ShareGroup,
         now: Now,
         queue: Option<(PartitionId, QueueRules)>,
-        window: usize,
     ) -> HandedOut {
         let mut handed_out = HandedOut::default();
         for (partition, ledger) in group.ledgers() {
@@ -412,7 +410,7 @@ impl Dispatcher {
             let mut reach = ledger.reach();
             while let Some(turn) = self.free.next(partition, only.as_ref()).cloned()
                 && let Some(consumer) = self.consumers.get_mut(&turn.consumer)
-                && let Some(first) = deliveries.pop_next(ledger, rules, window)
+                && let Some(first) = deliveries.pop_next(ledger, rules)
             {
                 self.free.remove(&consumer.partitions, &turn);
                 let mut next = Some(first);
@@ -436,7 +434,7 @@ impl Dispatcher {
                     let other = self.free.next(partition, only.as_ref());
                     let is_next =
                         consumer.has_room() && other.is_none_or(|other| consumer.turn(&turn.consumer) < *other);
-                    next = if is_next { deliveries.pop_next(ledger, rules, window) } else { None };
+                    next = if is_next { deliveries.pop_next(ledger, rules) } else { None };
                 }
                 if consumer.has_room() {
                     self.free.insert(&consumer.partitions, &consumer.turn(&turn.consumer));

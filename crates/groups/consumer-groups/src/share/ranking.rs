@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_types::Offset;
 use highwater_types::limits::SHARE_RANKED_RECORDS_MAX;
+use highwater_types::limits::SHARE_WINDOW_RECORDS;
 
 use super::ledger::Ledger;
 
@@ -53,20 +54,20 @@ impl Ranking {
         }
     }
 
-    /// Removes and returns the next record to deliver. Usually, this is the one with the highest priority. While `window`
+    /// Removes and returns the next record to deliver. Usually, this is the one with the highest priority. While [`SHARE_WINDOW_RECORDS`]
     /// records are `open`, it is one that was delivered before. While deliveries out of order could leave half as many
     /// gaps in the ledger, it is the oldest one.
-    pub(super) fn pop(&mut self, ledger: &Ledger, held: usize, open: usize, window: usize) -> Option<Offset> {
+    pub(super) fn pop(&mut self, ledger: &Ledger, held: usize, open: usize) -> Option<Offset> {
         let firsts =
             |(priority, offsets): (&Reverse<u8>, &BTreeSet<Offset>)| Some((*offsets.first()?, *priority));
-        let (offset, priority) = if open >= window {
+        let (offset, priority) = if open >= SHARE_WINDOW_RECORDS {
             let place = |offset: &Offset| {
                 let priority = Reverse(self.priorities.get(offset).copied().unwrap_or_default());
                 let is_waiting = self.waiting.get(&priority).is_some_and(|offsets| offsets.contains(offset));
                 is_waiting.then_some((*offset, priority))
             };
             ledger.returned().keys().find_map(place)?
-        } else if held + ledger.finished().range_count() >= window / 2 {
+        } else if held + ledger.finished().range_count() >= SHARE_WINDOW_RECORDS / 2 {
             self.waiting.iter().filter_map(firsts).min()?
         } else {
             self.waiting.iter().find_map(firsts)?

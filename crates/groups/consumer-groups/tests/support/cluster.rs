@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use highwater_consumer_groups::codec::encode_records;
-use highwater_consumer_groups::{Coordinator, Decision, GroupsConfig, GroupsState, Now, Uptime};
+use highwater_consumer_groups::{
+    Coordinator, Decision, GroupChange, GroupRecord, GroupsConfig, GroupsState, Now, Uptime,
+};
 use highwater_types::TimestampMs;
 
 /// Wall-clock time at uptime 0, in milliseconds.
@@ -45,4 +47,19 @@ impl Cluster {
         assert_eq!(restored, self.replica, "the snapshot differs from what it was taken of");
         self.coordinator = Coordinator::take_over(restored, self.config.clone(), Uptime(self.uptime));
     }
+
+    /// Fails over to a coordinator that finds another state.
+    pub(crate) fn take_over(&mut self, state: GroupsState) {
+        self.replica = state;
+        self.coordinator =
+            Coordinator::take_over(self.replica.clone(), self.config.clone(), Uptime(self.uptime));
+    }
+}
+
+/// Leaves out the records that version 1 of the format lacks. Also returns the state that the others build.
+pub(crate) fn in_version_1(mut records: Vec<GroupRecord>) -> (GroupsState, Vec<GroupRecord>) {
+    records.retain(|record| !matches!(record.change, GroupChange::TopicBegun(_)));
+    let mut state = GroupsState::default();
+    state.apply_encoded(&encode_records(&records)).unwrap();
+    (state, records)
 }

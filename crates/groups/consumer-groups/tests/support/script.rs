@@ -40,7 +40,7 @@
 //! queue max=2 dead single ranked     from now on, the topics belong to queues with at most 2 waiting records, a
 //!                                   dead-letter exchange, a single active consumer and priorities; all are optional
 //! timeouts session=20s              from now on, all groups have a session timeout of their own
-//! level old  ·  level new           from now on, some nodes (old) or no nodes (new) cannot store partition counts
+//! forget-counts                     a new coordinator finds the groups as version 0.1.0 has stored them
 //! ```
 //!
 //! By default, a member sends the epoch and revision of the last response it received, and reports the
@@ -53,13 +53,13 @@ use std::time::Duration;
 
 use highwater_consumer_groups::share::QueueRules;
 use highwater_consumer_groups::{
-    CommitRequest, Committer, Decision, Epoch, GroupName, GroupsConfig, GroupsError, HeartbeatRequest,
-    InstanceId, JoinRequest, Leave, LeaveRequest, MemberAnswer, MemberId, OffsetCommit, PartitionSet, Revision,
-    Subscription, TopicsChange, Uptime,
+    CommitRequest, Committer, Decision, Epoch, GroupName, GroupRecord, GroupsConfig, GroupsError,
+    HeartbeatRequest, InstanceId, JoinRequest, Leave, LeaveRequest, MemberAnswer, MemberId, OffsetCommit,
+    PartitionSet, Revision, Subscription, TopicsChange, Uptime,
 };
 use highwater_types::{LeaderEpoch, Offset, TopicName};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, in_version_1};
 use super::render;
 use super::topics::Topics;
 
@@ -77,6 +77,8 @@ pub(super) struct Heard {
 #[derive(Debug)]
 pub(crate) struct Script {
     pub(super) cluster: Cluster,
+    /// All that the coordinators have logged.
+    logged: Vec<GroupRecord>,
     pub(super) topics: Topics,
     pub(super) members: BTreeMap<String, Heard>,
     /// Number of the last delivery that each consumer of a share group has received.
@@ -94,6 +96,7 @@ impl Default for Script {
         };
         Self {
             cluster: Cluster::new(config),
+            logged: Vec::new(),
             topics: Topics::default(),
             members: BTreeMap::new(),
             received: BTreeMap::new(),
@@ -259,8 +262,8 @@ impl Script {
                 self.topics.timeouts.session_timeout = words.flags.get("session").map(|text| duration(text));
                 Vec::new()
             }
-            "level" => {
-                self.topics.is_old = words.plain[1] == "old";
+            "forget-counts" => {
+                self.cluster.take_over(in_version_1(self.logged.clone()).0);
                 self.change_topics(&TopicsChange::default())
             }
             other => panic!("'{other}' is no step"),
@@ -451,6 +454,7 @@ impl Script {
 
     pub(super) fn outcome<T>(&mut self, decision: &Decision<T>) -> Vec<String> {
         self.cluster.replicate(decision);
+        self.logged.extend_from_slice(&decision.records);
         let mut lines: Vec<_> =
             decision.records.iter().map(|record| render::record(&self.topics, record)).collect();
         lines.extend(decision.wakes.iter().map(|wake| format!("wake {}", wake.member)));

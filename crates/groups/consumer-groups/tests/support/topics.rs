@@ -12,11 +12,6 @@ use uuid::Uuid;
 pub(crate) struct Topics {
     live: BTreeMap<TopicName, TopicPartitions>,
     names: Vec<TopicName>,
-    /// Whether some nodes run an old version that does not support classic groups, or partition counts in
-    /// groups.
-    pub(crate) is_old: bool,
-    /// Whether some nodes run version 0.2.0.
-    pub(crate) has_small_groups: bool,
     /// Rules of all topics, if they belong to queues.
     pub(crate) rules: Option<QueueRules>,
     /// Timeouts of all groups.
@@ -79,21 +74,5 @@ impl TopicCatalog for Topics {
 
     fn timeouts(&self, _: &GroupName) -> GroupTimeouts {
         self.timeouts
-    }
-
-    fn is_topic_begun_known(&self) -> bool {
-        !self.is_old
-    }
-
-    fn is_classic_known(&self) -> bool {
-        !self.is_old
-    }
-
-    fn are_large_groups_known(&self) -> bool {
-        !self.has_small_groups
-    }
-
-    fn is_share_known(&self) -> bool {
-        !self.is_old
     }
 }

@@ -55,7 +55,9 @@ async fn ping(host: Arc<RaftHost>, peer: NodeId, is_padded: bool) {
     if pong.sent_at_us != sent_at_us {
         return;
     }
-    host.clock.hear(peer, pong.vitals.as_ref(), asked_at);
+    if let Some(vitals) = &pong.vitals {
+        host.clock.hear(peer, vitals, asked_at);
+    }
     host.hear_vitals(peer, pong.epoch, pong.vitals.take());
     // The peer has just started to support this node. Until now, leaders on this node did not count the peer's
     // replicas as live, so these replicas may be missing a heartbeat. Wake the groups here, because the loop in

@@ -161,8 +161,7 @@ async fn receive_append(
     append: AppendEntries,
 ) -> Result<PeerReply, RefusedRequest> {
     sent_by(from, append.vote.node)?;
-    // A leader of version 0.3.0 or earlier can send this, if it is deposed and elected again while it reads the entries.
-    // This replica would then commit entries that were overwritten.
+    // This replica would otherwise commit entries that were overwritten.
     if let Some(committed) = append.committed.filter(|committed| committed.term > append.vote.term) {
         return Err(malformed(format!("it commits {committed}, which is of a later term than its leader")));
     }

@@ -16,19 +16,10 @@ use crate::applier::with_goals;
 pub struct CaptureOptions {
     /// The number of the restore point.
     pub point: PointNumber,
-    /// Which objects are left to the caller.
-    pub packing: Packing,
+    /// Objects with fewer bytes are left to the caller, which packs those of several partitions into one upload.
+    pub packed_below_bytes: u64,
     /// No upload begins after this time.
     pub until: Instant,
-}
-
-/// Whether small objects of several partitions share one upload.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Packing {
-    /// The cluster's feature level has no packs.
-    Off,
-    /// Objects with fewer bytes than this go into a pack.
-    Below(u64),
 }
 
 /// How far [`Archiver::capture`] has come.
@@ -125,14 +116,11 @@ impl Archiver {
     ) -> Result<Capture, PartitionError> {
         let mut next = entry.tail.last().map_or(tail_start, ObjectRecord::next_offset);
         while next < entry.end {
-            // Without packs, the caller may be an older build, which would not send the progress back.
-            if options.is_late() && options.packing != Packing::Off {
+            if options.is_late() {
                 return Ok(Capture::Busy);
             }
             let (writer, end) = self.read_object(next..entry.end, self.tail_object_bytes()).await?;
-            if let Packing::Below(bytes) = options.packing
-                && (1..bytes).contains(&writer.file().size)
-            {
+            if (1..options.packed_below_bytes).contains(&writer.file().size) {
                 return Ok(Capture::Small(Box::new(writer)));
             }
             entry.tail.extend(self.put(Owner::RestorePoint(options.point), writer).await?);

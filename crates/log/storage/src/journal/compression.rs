@@ -32,7 +32,7 @@ const PREEMPTED_FACTOR: f64 = 16.0;
 const BUDGET_SECONDS_MAX: f64 = 0.02;
 
 pub(super) struct Compressor {
-    /// Set once no older build can be asked to read this journal.
+    /// Set once the store has been recovered.
     pub(super) is_allowed: Arc<AtomicBool>,
     commit_bytes_min: usize,
     /// In seconds. `None` is without limit, for a simulated disk, whose contents must not depend on a real clock.

@@ -49,7 +49,7 @@ pub trait DirectTarget: Send + Sync {
 }
 
 pub(super) struct DirectWriter {
-    /// Set once no older build can be asked to read this journal.
+    /// Set once the store has been recovered, unless the journal has a disk of its own.
     pub(super) is_allowed: Arc<AtomicBool>,
     pool: SyncPool,
     shared: Arc<Shared>,

@@ -34,10 +34,10 @@ fn a_slow_member_gets_ahead_after_one_expired_lease() {
 }
 
 #[test]
-fn a_fast_member_gets_large_pages_that_fit_its_limit_at_any_feature_level() {
-    for (feature_level_max, max_message_bytes) in [(None, 0), (None, 300_000), (Some(19), 0)] {
+fn a_fast_member_gets_large_pages_that_fit_its_limit() {
+    for max_message_bytes in [0, 300_000] {
         live(async {
-            let node = Simulated::with_running_clock(|config| NodeConfig { feature_level_max, ..config }).await;
+            let node = Simulated::with_running_clock(|config| config).await;
             node.create("orders", 2).await;
             for _ in 0..2 {
                 fill(&node, 2, 5000).await;

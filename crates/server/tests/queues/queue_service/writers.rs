@@ -153,19 +153,6 @@ async fn the_http_api_takes_tokens() {
 }
 
 #[tokio::test]
-async fn during_an_upgrade_tokens_are_refused_and_the_rust_client_does_without() {
-    let held = |config| NodeConfig { feature_level_max: Some(19), ..config };
-    let node = TestNode::start_in(tempfile::tempdir().unwrap(), held).await;
-    create(&mut queues(&node).await, "jobs", "").await;
-    let init = v1::InitQueueWriterRequest { queue: "jobs".to_owned(), ..Default::default() };
-    assert_eq!(queues(&node).await.init_queue_writer(init).await.unwrap_err().code(), Code::Unimplemented);
-    assert_eq!(put(&node, &request("jobs", 1 << 51, &["a"])).await.unwrap_err(), "UNSUPPORTED");
-    let client = highwater_client::Client::connect([node.node.grpc_address().to_string()]).unwrap();
-    soon("the put", client.queue("jobs").put("b")).await.unwrap();
-    assert_eq!(stored(&node, "jobs").await, ["b"]);
-}
-
-#[tokio::test]
 async fn the_rust_client_puts_each_message_once_although_responses_are_lost() {
     let node = TestNode::start().await;
     create(&mut queues(&node).await, "jobs", "").await;

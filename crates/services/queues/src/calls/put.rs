@@ -9,8 +9,6 @@ use highwater_proto::v1;
 use highwater_routing::DEFAULT_EXCHANGE;
 use highwater_types::ErrorCode;
 use highwater_types::limits::{AMQP_MESSAGE_BYTES_MAX, DELAY_MS_MAX, PRODUCE_TIMEOUT_MS_DEFAULT};
-use highwater_types::wording::RAISE_FEATURE_LEVEL;
-use tokio::time::timeout;
 
 use super::{broker_error, full_queue};
 use crate::api_messages::{has_upkeep, new_record};
@@ -22,15 +20,11 @@ use crate::queue_writer::{first_token, stamp_of};
 use crate::schema_check::check_schemas;
 use crate::{Delay, QueueSession, QueueTopic};
 
-/// Outlasts an election.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
-
 impl QueueSession {
     /// Returns the first token of a new writer.
     pub fn init_writer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64, BrokerError>> {
         Box::pin(async move {
             self.check_queue(to::Produce, queue)?;
-            self.require_writers().await?;
             self.find_existing(to::Produce, queue).await.map_err(broker_error)?;
             Ok(first_token(self.broker.random().next_u64()))
         })
@@ -50,9 +44,6 @@ impl QueueSession {
                 return self.reply(request).await.map(|()| None);
             }
             let stamp = stamp_of(&request)?;
-            if stamp.is_some() {
-                self.require_writers().await?;
-            }
             let queue = self.find_existing(to::Produce, &request.queue).await.map_err(broker_error)?;
             QueueTopic::from(queue.clone()).check_writable()?;
             if request.messages.is_empty() {
@@ -67,17 +58,6 @@ impl QueueSession {
             }
             Ok(next_token)
         })
-    }
-
-    /// An older leader would take other messages with a used token for a retry.
-    async fn require_writers(&self) -> Result<(), BrokerError> {
-        let has_writers = || self.broker.queues().has_writers();
-        if !has_writers() {
-            // The client may have its token from a node that knows more.
-            let _ = timeout(REFRESH_TIMEOUT, self.broker.cluster().refresh()).await;
-        }
-        let message = format!("tokens for queues need a higher feature level: {RAISE_FEATURE_LEVEL}");
-        if has_writers() { Ok(()) } else { Err(BrokerError::new(ErrorCode::Unsupported, message)) }
     }
 
     async fn put_now(

@@ -70,7 +70,7 @@ impl Draft<'_> {
 
     /// One schema has one id in all subjects.
     pub(super) fn store(&mut self, mut candidate: Candidate) -> Result<SchemaId, BrokerError> {
-        let positions = if self.keeps_map_positions { candidate.state_map_positions() } else { None };
+        let positions = candidate.state_map_positions();
         if let Some(id) = candidate.existing_id(&self.catalog, positions) {
             return Ok(id);
         }

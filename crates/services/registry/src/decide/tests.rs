@@ -343,16 +343,18 @@ fn producers_whose_maps_stand_in_other_places_get_other_ids() {
     let [first, last] = [1, 2].map(|id| registry.catalog.schema(SchemaId(id)).unwrap().guid);
     assert_ne!(first, last);
 
-    // Below feature level 20, the text is that of a release, and such an id serves all producers.
+    // Version 0.4.0 stored the text without positions, and such an id serves all producers.
     let mut released = Scenario::new();
     let candidate = Candidate::new(&released.catalog, map_first.clone(), Spelling::Canonical);
-    let registered = released.decide(|draft| {
-        draft.keeps_map_positions = false;
-        draft.register(&Subject::unchecked("a"), candidate, None)
+    let stored = released.decide(|draft| {
+        let stored = candidate.into_stored(&draft.catalog, SchemaId(1), None);
+        assert!(!stored.definition.text.contains("Placeholder"));
+        draft.add(Change::AddSchema(stored));
+        let key = Subject::unchecked("a").version(VersionNumber(1));
+        draft.add(Change::PutVersion { key, id: SchemaId(1), status: Status::Live });
+        Ok(())
     });
-    assert!(
-        matches!(registered, Ok(Registered::New(it)) if !it.schema.definition.text.contains("Placeholder"))
-    );
+    assert!(stored.is_ok());
     assert_eq!([map_first, unknown].map(|each| released.register("a", each)), [Ok((1, 1)); 2]);
 }
 

@@ -104,8 +104,7 @@ pub struct MaintenanceArgs {
 struct NodeDetails {
     node: NodeView,
     progress: NodeProgress,
-    /// `None` if the responding node is too old to tell.
-    stop_check: Option<StopCheck>,
+    stop_check: StopCheck,
 }
 
 pub async fn run(
@@ -137,6 +136,6 @@ async fn fetch_node(node: u64, client: &Client) -> Result<NodeDetails, CliError>
     Ok(NodeDetails {
         node: described.node.ok_or_else(missing)?.into(),
         progress: described.progress.unwrap_or_default().into(),
-        stop_check: described.stop_check.map(StopCheck::from),
+        stop_check: described.stop_check.unwrap_or_default().into(),
     })
 }

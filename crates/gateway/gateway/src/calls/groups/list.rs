@@ -91,15 +91,13 @@ impl Session {
         mut request: v1::ListGroupsRequest,
         limit: usize,
     ) -> Result<v1::ListGroupsResponse, BrokerError> {
-        // A node of version 0.3 does not filter by it.
-        let part = NamePart::new(&request.name_contains);
         let mut groups = Vec::new();
         loop {
             let call = |mut client: Client, request| async move { client.list_groups(request).await };
             let mut page = self
                 .forward_to_coordinator(other, CallKind::Read, Duration::ZERO, request.clone(), call)
                 .await?;
-            page.groups.retain(|listed| self.rights.lists_group(&listed.group) && part.is_in(&listed.group));
+            page.groups.retain(|listed| self.rights.lists_group(&listed.group));
             groups.append(&mut page.groups);
             if groups.len() >= limit || page.next_page_token.is_empty() {
                 return Ok(v1::ListGroupsResponse { groups, ..page });

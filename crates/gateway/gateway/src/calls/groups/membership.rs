@@ -16,7 +16,7 @@ use highwater_types::dynamic_settings::CONSUMER_SESSION_TIMEOUT;
 use super::{Client, convert};
 use crate::calls::authorize::Authorize as _;
 use crate::convert::broker_error::hint;
-use crate::forward::{CallKind, Origin};
+use crate::forward::CallKind;
 use crate::{Session, to};
 
 /// A member that crashes blocks its partitions for this long.
@@ -35,9 +35,6 @@ impl Session {
                 request.client_host = host.map(|host| host.ip().to_string()).unwrap_or_default();
             }
             let join = join_request(request.clone())?;
-            if join.session_timeout.is_some() && self.origin == Origin::Client {
-                self.broker.groups().check_own_session_timeouts()?;
-            }
             if let Some(coordinator) = self.remote_coordinator_or_create(&join.group).await? {
                 let call = |mut client: Client, request| async move { client.join_group(request).await };
                 let joined = self

@@ -7,16 +7,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use highwater_broker::{BrokerError, BytesPermit, LeaderHint, WriteTarget};
 use highwater_proto::internal::v1::{AppendBatchesRequest, PartitionBatch};
-use highwater_proto::v1;
 use highwater_types::limits::BATCH_BYTES_MAX;
 use highwater_types::{ErrorCode, Offset, PartitionIndex};
 use tokio::time::{Instant, sleep};
 
-use super::append_batches::{Outcomes, append_at, append_here};
+use super::append_batches::{append_at, append_here};
 use super::is_unknown_topic;
-use crate::calls::produce;
+use crate::Session;
 use crate::forward::{CallKind, missing_result, response_lost, split_by_leader};
-use crate::{Session, convert};
 
 /// Outlasts an election. After that, this node may be the one that is cut off, and the client should try another.
 const RETRY_TIME: Duration = Duration::from_secs(8);
@@ -117,7 +115,7 @@ impl Delivery<'_> {
         for led in split_by_leader(batches.iter().map(|batch| self.leader_of(batch))) {
             let (mut together, mut bytes) = (Vec::new(), 0);
             for batch in led.indexes.iter().map(|index| &batches[*index]) {
-                let fits = self.target.has_conditions() && bytes + batch.batch.len() <= BATCH_BYTES_MAX;
+                let fits = bytes + batch.batch.len() <= BATCH_BYTES_MAX;
                 if !fits && !together.is_empty() {
                     parts.push(Part { leader: led.leader.clone(), batches: std::mem::take(&mut together) });
                     bytes = 0;
@@ -138,7 +136,6 @@ impl Delivery<'_> {
         let request = AppendBatchesRequest { batches: part.batches.clone(), ..self.envelope.clone() };
         let outcomes = match &part.leader {
             None => append_here(&self.session.broker, request, self.memory).await,
-            Some(leader) if !self.target.has_conditions() => self.produce_at(leader, request).await,
             Some(leader) => tokio::select! {
                 biased;
                 outcomes = append_at(&self.session.forwarding, leader, request) => outcomes,
@@ -150,22 +147,6 @@ impl Delivery<'_> {
         let mut outcomes = outcomes.unwrap_or_else(|error| vec![Err(error); part.batches.len()]);
         outcomes.resize_with(part.batches.len(), || Err(missing_result()));
         part.batches.into_iter().zip(outcomes).collect()
-    }
-
-    /// Uses the call that every version knows.
-    async fn produce_at(
-        &self,
-        leader: &LeaderHint,
-        request: AppendBatchesRequest,
-    ) -> Result<Outcomes, BrokerError> {
-        let AppendBatchesRequest { topic, topic_id, expected_offset, mut batches, .. } = request;
-        assert!(batches.len() == 1 && expected_offset.is_none(), "Produce has one batch and no condition");
-        let PartitionBatch { partition, batch } = batches.remove(0);
-        let data = Some(v1::produce_request::Data::Batch(batch));
-        let request = v1::ProduceRequest { topic, topic_id, partition, data, ..Default::default() };
-        let produced =
-            produce::forward(&self.session.forwarding, leader, request, convert::produce_deadline(0)).await?;
-        Ok(vec![Ok(Offset(produced.base_offset))])
     }
 
     /// A paused leader neither answers nor closes its connection.

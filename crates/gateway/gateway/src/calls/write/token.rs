@@ -29,7 +29,7 @@ pub(super) struct Token {
     /// At least 1. Keys are hashed by it, so that a retry finds its partitions although the topic has grown.
     pub(super) partitions: u32,
     /// The size of the batches in a transaction, so that a retry splits alike although the topic's limit has risen.
-    /// `None` while older nodes may get the token.
+    /// `None` in a token of version 1, which a program may have stored.
     pub(super) split_bytes: Option<usize>,
 }
 
@@ -38,7 +38,7 @@ impl Token {
     /// passing for a retry of the other.
     pub(super) fn first(target: &WriteTarget, producer: ProducerId, random: u64) -> Self {
         let sequence = Sequence(random as i32 & i32::MAX);
-        let (partitions, split_bytes) = (target.partition_count(), target.split_bytes());
+        let (partitions, split_bytes) = (target.partition_count(), Some(target.split_bytes()));
         Self { topic: target.id(), producer, sequence, partitions, split_bytes }
     }
 

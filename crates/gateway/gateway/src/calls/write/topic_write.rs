@@ -81,7 +81,7 @@ impl TopicWrite {
         let may_split = request.transaction.is_some() && condition.is_none();
         let split_bytes = token.filter(|_| may_split).and_then(|token| token.split_bytes);
         // If the topic's limit has fallen, the leader would refuse the token's size, also in a retry.
-        let split_bytes = split_bytes.map(|bytes| bytes.min(target.split_bytes().unwrap_or(bytes)));
+        let split_bytes = split_bytes.map(|bytes| bytes.min(target.split_bytes()));
         let mut write = Self {
             now: session.broker.clock().latest(),
             has_client_time: false,
@@ -218,7 +218,7 @@ impl TopicWrite {
             true => self.session.broker.producer_ids().allocate().await?.id,
             false => token.producer,
         };
-        let (partitions, split_bytes) = (self.target.partition_count(), self.target.split_bytes());
+        let (partitions, split_bytes) = (self.target.partition_count(), Some(self.target.split_bytes()));
         Ok(Token { producer, sequence, partitions, split_bytes, ..token }.encode())
     }
 

@@ -38,7 +38,7 @@ impl DecisionBuilder<'_> {
         request: &ClassicJoin,
     ) -> Result<ClassicJoinAnswer, GroupsError> {
         let (name, id) = (&request.group, &request.member);
-        self.check_classic_is_known(name)?;
+        self.check_room_for_group(name)?;
         if self.group(name).is_some_and(|group| !group.is_classic() && group.members().len() > 0) {
             return self.join_consumer_group(request);
         }
@@ -68,12 +68,8 @@ impl DecisionBuilder<'_> {
         }
     }
 
-    /// Checks that all nodes support classic groups. If the group does not exist yet, also checks that the
-    /// limit on the number of groups has not been reached.
-    fn check_classic_is_known(&self, name: &GroupName) -> Result<(), GroupsError> {
-        if !self.topics.is_classic_known() {
-            return Err(GroupsError::ClassicUnsupported { group: name.clone() });
-        }
+    /// Checks the limit on the number of groups, if the group does not exist yet.
+    fn check_room_for_group(&self, name: &GroupName) -> Result<(), GroupsError> {
         match self.group(name) {
             Some(_) => Ok(()),
             None => self.check_group_limit(name),

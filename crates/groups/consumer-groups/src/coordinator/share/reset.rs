@@ -94,9 +94,6 @@ impl DecisionBuilder<'_> {
     }
 
     fn check_share_unused(&self, group: &GroupName) -> Result<(), GroupsError> {
-        if !self.topics.is_share_known() {
-            return Err(GroupsError::ShareUnsupported { group: group.clone() });
-        }
         if self.queue(group).is_some() {
             return Err(GroupsError::QueueNeedsGroup { group: group.clone() });
         }

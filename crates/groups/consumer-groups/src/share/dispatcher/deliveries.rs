@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use highwater_types::limits::SHARE_WINDOW_RECORDS;
 use highwater_types::{Offset, PartitionId, mutant};
 
 use super::holdings::{Holder, Holdings};
@@ -171,13 +172,13 @@ impl Deliveries {
     }
 
     /// Removes and returns the next record to deliver: returned records first, then new ones in order. While
-    /// `window` records are held or awaiting redelivery, returns no new ones.
-    pub(super) fn pop_next(&mut self, ledger: &Ledger, rules: QueueRules, window: usize) -> Option<Offset> {
+    /// [`SHARE_WINDOW_RECORDS`] records are held or awaiting redelivery, returns no new ones.
+    pub(super) fn pop_next(&mut self, ledger: &Ledger, rules: QueueRules) -> Option<Offset> {
         if rules.is_ordered {
             return self.pop_head();
         }
         if rules.has_priorities {
-            return self.pop_ranked(ledger, window);
+            return self.pop_ranked(ledger);
         }
         while let Some(offset) = self.ready.pop_first() {
             if !ledger.is_finished(offset) && !self.held.contains(offset) {
@@ -185,7 +186,7 @@ impl Deliveries {
             }
         }
         self.next = self.next.max(ledger.floor());
-        while self.next < self.log_end && self.held.open(ledger) < window {
+        while self.next < self.log_end && self.held.open(ledger) < SHARE_WINDOW_RECORDS {
             if let Some(finished) = ledger.finished().range_of(self.next) {
                 self.next = finished.end;
                 continue;
@@ -200,7 +201,7 @@ impl Deliveries {
     }
 
     /// Removes and returns the next record to deliver in a queue with priorities.
-    fn pop_ranked(&mut self, ledger: &Ledger, window: usize) -> Option<Offset> {
+    fn pop_ranked(&mut self, ledger: &Ledger) -> Option<Offset> {
         self.next = self.next.max(ledger.floor());
         self.ranking.forget_below(ledger.floor());
         // Records at `next` or above are added with their priority.
@@ -209,7 +210,7 @@ impl Deliveries {
             self.ranking.add(offset);
         }
         loop {
-            let offset = self.ranking.pop(ledger, self.held.len(), self.held.open(ledger), window)?;
+            let offset = self.ranking.pop(ledger, self.held.len(), self.held.open(ledger))?;
             if !ledger.is_finished(offset) && !self.held.contains(offset) {
                 return Some(offset);
             }

@@ -10,6 +10,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{counted, print_json, print_text};
 use highwater_client::{Client, ClientConfig};
+use highwater_server::FEATURE_LEVEL_OLDEST;
 use highwater_types::time_text::parse_duration;
 use serde_json::json;
 use tokio::net::lookup_host;
@@ -43,6 +44,12 @@ pub async fn run(
         let wait = Wait::within(Some(args.timeout), "an upgrade would be unsafe".to_owned(), hint);
         wait.until(async || {
             let status = ClusterStatus::from(client.admin().cluster_status().await?);
+            if status.feature_level < FEATURE_LEVEL_OLDEST {
+                return Err(CliError::TooOldForRollingUpgrade {
+                    level: status.feature_level,
+                    needed: FEATURE_LEVEL_OLDEST,
+                });
+            }
             let mut members = status.nodes.iter().map(|node| node.node_id);
             if let Some(node) = members.find(|node| args.nodes.is_some_and(|nodes| *node > nodes)) {
                 return Err(CliError::DropsMember { node });

@@ -60,7 +60,7 @@ async fn fetch(client: &Client) -> Result<ClusterStatus, CliError> {
         tokio::time::timeout(TRANSACTIONS_WAIT, admin.list_transactions(false))
     );
     let mut status = ClusterStatus::from(status?);
-    // An older node has no transactions, and a coordinator that does not answer is among the problems.
+    // A coordinator that does not answer is among the problems.
     if let Ok(Ok(listed)) = listed {
         status.note_transactions(listed.transactions);
     }

@@ -41,7 +41,7 @@ pub(super) async fn run(args: &MayStopArgs, client: &Client, format: OutputForma
         None => client.admin().describe_cluster().await?.answering_node_id,
     };
     let give_up_at = Instant::now() + args.timeout.unwrap_or(DEFAULT_TIMEOUT);
-    let check = until_safe(node, give_up_at, client).await?.ok_or(CliError::NoStopCheck)?;
+    let check = until_safe(node, give_up_at, client).await?;
     match format {
         OutputFormat::Json => print_json(&Answer { node_id: node, check: &check })?,
         OutputFormat::Table if check.may_stop => print_text(&format!(
@@ -55,18 +55,13 @@ pub(super) async fn run(args: &MayStopArgs, client: &Client, format: OutputForma
     }
 }
 
-/// Asks until a node may stop, or until the given time. Returns the last answer, or `None` if the responding node is too old
-/// to give one.
-pub(super) async fn until_safe(
-    node: u64,
-    give_up_at: Instant,
-    client: &Client,
-) -> Result<Option<StopCheck>, CliError> {
+/// Asks until a node may stop, or until the given time. Returns the last answer.
+pub(super) async fn until_safe(node: u64, give_up_at: Instant, client: &Client) -> Result<StopCheck, CliError> {
     let hint = format!("`highwater node may-stop {node}` asks again");
     let wait = Wait::within(None, format!("node {node} must not stop"), hint);
     wait.until(async || {
         Ok(match fetch_node(node, client).await?.stop_check {
-            Some(check) if !check.may_stop && Instant::now() < give_up_at => {
+            check if !check.may_stop && Instant::now() < give_up_at => {
                 PollResult::Pending(format!("node {node} must not stop yet: {}", check.summary()))
             }
             check => PollResult::Done(check),

@@ -61,7 +61,7 @@ pub(super) async fn run(args: &RemoveArgs, client: &Client, format: OutputFormat
 
 /// A drain does not move the replicas of deleted topics, and the API does not say where they are.
 async fn warn_of_deleted_topics(node: u64, client: &Client) {
-    // Older nodes do not have this call, and the removal must work there too.
+    // Only a warning, so the removal does not depend on it.
     let deleted = client.admin().list_deleted_topics().await.unwrap_or_default();
     if deleted.is_empty() {
         return;

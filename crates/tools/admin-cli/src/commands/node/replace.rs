@@ -29,11 +29,11 @@ pub(super) async fn run(args: &ReplaceArgs, client: &Client, format: OutputForma
         let partitions = counted(found.node.only_replicas.into(), "partition");
         what.push_str(&format!("\nIt has the only replica of {partitions}: these records are lost."));
     }
-    if let Some(check) = found.stop_check.filter(|check| !check.may_stop) {
+    if !found.stop_check.may_stop {
         what.push_str(&format!(
             "\nSome partitions have no majority without it: {}.\nThey continue from a replica that has all acknowledged \
              records. If none is sure to have them, `highwater cluster status` says what to do.",
-            check.summary()
+            found.stop_check.summary()
         ));
     }
     // The cluster refuses to replace a node that answers, and says so.

@@ -56,12 +56,12 @@ pub(super) async fn run(
             Some(timeout) => began + timeout,
             None => Instant::now() + DEFAULT_TIMEOUT,
         };
-        match until_safe(node, give_up_at, client).await?.filter(|check| !check.may_stop) {
-            Some(check) if force => say(&format!("warning: if node {node} stops, {}", check.summary())),
-            Some(check) => {
+        match until_safe(node, give_up_at, client).await? {
+            check if check.may_stop => {}
+            check if force => say(&format!("warning: if node {node} stops, {}", check.summary())),
+            check => {
                 return Err(CliError::MustNotStop { node, dangers: check.dangers(), is_in_maintenance: true });
             }
-            None => {}
         }
     }
     if format == OutputFormat::Json {
@@ -114,12 +114,11 @@ async fn wait_until_done(wait: &Wait, node: u64, client: &Client) -> Result<Node
         if progress.is_done {
             return Ok(PollResult::Done(progress));
         }
-        let danger = stop_check.filter(|check| described.mode == NodeMode::Maintenance && !check.may_stop);
-        if let Some(check) = danger {
+        if described.mode == NodeMode::Maintenance && !stop_check.may_stop {
             return Ok(PollResult::Pending(format!(
                 "node {node}: {}; {}",
                 progress.summary(),
-                check.summary()
+                stop_check.summary()
             )));
         }
         if !progress.is_stuck() {
