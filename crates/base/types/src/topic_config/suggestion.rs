@@ -18,7 +18,7 @@ pub fn nearest(name: &str, known: impl Iterator<Item = &'static str>) -> Option<
     let folded = fold(name);
     known
         .filter(|candidate| candidate.len().abs_diff(folded.len()) <= candidate.len() / 3)
-        .map(|candidate| (edit_distance(&folded, &fold(candidate)), candidate))
+        .map(|candidate| (strsim::levenshtein(&folded, &fold(candidate)), candidate))
         .filter(|(distance, candidate)| *distance <= candidate.len() / 3)
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, candidate)| candidate)
@@ -29,35 +29,9 @@ fn fold(name: &str) -> String {
     name.to_ascii_lowercase().replace(['_', '-'], ".")
 }
 
-/// Returns the Levenshtein distance in bytes. Keeps only one row of the matrix in memory.
-fn edit_distance(left: &str, right: &str) -> usize {
-    let right = right.as_bytes();
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (i, from) in left.bytes().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in right.iter().enumerate() {
-            let replace = diagonal + usize::from(from != *to);
-            diagonal = row[j + 1];
-            row[j + 1] = replace.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[right.len()]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn distance_counts_inserted_removed_and_replaced_letters() {
-        for (left, right, distance) in
-            [("", "", 0), ("", "abc", 3), ("kitten", "sitting", 3), ("abc", "abc", 0)]
-        {
-            assert_eq!(edit_distance(left, right), distance);
-            assert_eq!(edit_distance(right, left), distance);
-        }
-    }
 
     #[test]
     fn a_name_unlike_all_known_ones_has_no_suggestion() {

@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use unicode_width::UnicodeWidthStr as _;
+
 use super::escaped;
 use super::screen::{Screen, Tone};
 
@@ -34,7 +36,7 @@ impl Cell {
     }
 
     fn width(&self) -> usize {
-        self.text.chars().count()
+        self.text.width()
     }
 }
 
@@ -137,6 +139,15 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wide_and_combining_characters_keep_the_columns_aligned() {
+        let mut table = Table::new(&["QUEUE", "WAITING"]);
+        for name in ["注文メール", "cafe\u{301}"] {
+            table.row(vec![name.to_owned(), "1".to_owned()]);
+        }
+        assert_eq!(table.render(), "QUEUE       WAITING\n注文メール  1\ncafe\u{301}        1\n");
+    }
 
     fn nodes() -> Table {
         let mut table = Table::new(&["NODE", "RACK", "VERSION", "ADDRESS"]).optional(&["VERSION", "RACK"]);
