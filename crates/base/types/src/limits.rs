@@ -2,6 +2,8 @@
 //!
 //! The limits for the memory of a whole node are upper bounds. A node with little memory uses less (docs/reference/memory.md).
 
+use std::time::Duration;
+
 /// Maximum size of a compressed batch, regardless of the topic's `max.message.bytes`.
 pub const BATCH_BYTES_MAX: usize = 16 << 20;
 /// Maximum size of a batch's records after decompression.
@@ -241,6 +243,12 @@ pub const FORWARDED_FETCH_BYTES_MAX: usize = 8 << 20;
 pub const NODE_FORWARDED_BYTES_MAX: usize = 256 << 20;
 /// Time that a node waits for the response to a forwarded call, in addition to the call's own timeout.
 pub const FORWARD_GRACE_MS: u64 = 1000;
+/// Time for which a node lets a client's call wait for an election, which usually takes less than a second. After that,
+/// this node may be the one that is cut off, and the client should try another.
+pub const ELECTION_PATIENCE: Duration = Duration::from_secs(5);
+/// The same, for work whose failure costs the client more than another call, such as its connection or a write's order.
+/// Ends before the ten seconds after which many clients give up without having seen the reason.
+pub const ELECTION_PATIENCE_LONG: Duration = Duration::from_secs(8);
 /// Maximum number of topics per page when listing topics.
 pub const TOPICS_PER_PAGE_MAX: usize = 1000;
 /// Maximum number of partitions listed per kind of problem in the cluster status.

@@ -16,7 +16,7 @@ use crate::error::ClientError;
 const RETRY_FOR: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy)]
-enum CallKind {
+enum Effect {
     /// Also goes to the next node if one is slow.
     Read,
     /// Goes to one node at a time.
@@ -29,7 +29,7 @@ macro_rules! repeatable {
         $(#[$doc])*
         pub async fn $name(&self, request: &$request) -> Result<$response, ClientError> {
             let call = |server: Server| async move { server.schemas().$name(request.clone()).await };
-            self.registry_call(CallKind::$kind, call).await
+            self.registry_call(Effect::$kind, call).await
         }
     };
 }
@@ -151,7 +151,7 @@ impl Admin {
         loop {
             let request = &next;
             let call = |server: Server| async move { server.schemas().list_subjects(request.clone()).await };
-            let page = self.registry_call(CallKind::Read, call).await?;
+            let page = self.registry_call(Effect::Read, call).await?;
             let last = page.subjects.last().map(|last| last.name.clone());
             subjects.extend(page.subjects);
             if !page.has_more {
@@ -175,7 +175,7 @@ impl Admin {
             let request = &next;
             let call =
                 |server: Server| async move { server.schemas().list_schema_versions(request.clone()).await };
-            let page = self.registry_call(CallKind::Read, call).await?;
+            let page = self.registry_call(Effect::Read, call).await?;
             let last = page.versions.last().map(|last| (last.subject.clone(), last.version));
             versions.extend(page.versions);
             if !page.has_more {
@@ -186,7 +186,7 @@ impl Admin {
         }
     }
 
-    async fn registry_call<T, F>(&self, kind: CallKind, call: impl Fn(Server) -> F) -> Result<T, ClientError>
+    async fn registry_call<T, F>(&self, kind: Effect, call: impl Fn(Server) -> F) -> Result<T, ClientError>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
@@ -194,8 +194,8 @@ impl Admin {
         let mut backoff = self.cluster.config.leader_backoff();
         loop {
             let outcome = match kind {
-                CallKind::Read => self.cluster.connections.read_any(&call).await,
-                CallKind::Change => self.cluster.connections.call_any(&call).await,
+                Effect::Read => self.cluster.connections.read_any(&call).await,
+                Effect::Change => self.cluster.connections.call_any(&call).await,
             };
             let retry_at = Instant::now() + backoff.next_wait();
             if !outcome.as_ref().is_err_and(ClientError::is_retriable) || retry_at >= deadline {

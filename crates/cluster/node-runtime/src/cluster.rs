@@ -33,7 +33,9 @@ use highwater_controller::{
     FeatureLevel, MetadataCommand, MetadataImage, NodeMode, NodeRegistration, RestoredFrom,
 };
 use highwater_routing::NodeProcess;
-use highwater_types::{Clock, ClusterId, Gather as _, Incarnation, NodeId, ProcessEpoch, TimestampMs, TopicId};
+use highwater_types::{
+    Clock, ClusterId, Gather as _, Incarnation, NodeId, PartitionId, ProcessEpoch, TimestampMs, TopicId,
+};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -198,6 +200,13 @@ impl Cluster {
     /// Returns true if `node` is this node, or is alive and reachable in both directions.
     pub fn is_reachable(&self, node: NodeId) -> bool {
         node == self.own.id || self.host.is_reachable(node)
+    }
+
+    /// Returns whether this node reaches enough replicas of a partition for an election.
+    pub fn reaches_majority_of(&self, partition: PartitionId) -> bool {
+        self.image().partition(partition).is_some_and(|record| {
+            record.replicas.iter().filter(|node| self.is_reachable(**node)).count() * 2 > record.replicas.len()
+        })
     }
 
     /// Returns whether a node is in maintenance, or about to be removed.

@@ -14,10 +14,12 @@ mod start;
 mod tail;
 mod write;
 
-use std::time::Duration;
-
+use highwater_gateway::forward::Origin;
+use highwater_gateway::leader_calls::{Effect, LeaderCalls, Place};
 use highwater_proto::v1;
 use highwater_proto::v1::describe_topics_result::Result as Described;
+use highwater_types::limits::ELECTION_PATIENCE;
+use tokio::time::Instant;
 use tokio::time::timeout;
 
 pub(crate) use self::encoder::encode;
@@ -32,12 +34,32 @@ use crate::caller::Caller;
 use crate::content::from_json;
 use crate::failure::Failure;
 
-/// Outlasts an election. Without a quorum, no topic can have been created.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
-
 pub(crate) async fn read(caller: &Caller, request: v1::ReadRecordsRequest) -> Result<v1::RecordPage, Failure> {
-    let wait = wait_time(request.wait_ms)?;
-    Reader::open(caller.clone(), request).await?.next_page(wait).await
+    let waits_until = Instant::now() + wait_time(request.wait_ms)?;
+    let session = caller.api.gateway.session(caller.rights.clone(), Origin::Client);
+    // The reader is kept, because a start at the latest record would otherwise move on.
+    let (mut reader, mut patience) = (None, session.leader_calls().patience());
+    loop {
+        let attempt = async {
+            let reader = match &mut reader {
+                Some(reader) => reader,
+                none => none.insert(Reader::open(caller.clone(), request.clone()).await?),
+            };
+            reader.next_page(waits_until.saturating_duration_since(Instant::now())).await
+        };
+        match attempt.await {
+            Err(failure)
+                if awaits_election(session.leader_calls(), &failure.detail) && patience.pause().await => {}
+            page => return page,
+        }
+    }
+}
+
+fn awaits_election(calls: LeaderCalls<'_>, error: &v1::ErrorDetail) -> bool {
+    let failed = error.partition.zip(error.error_code());
+    failed.is_some_and(|(partition, code)| {
+        calls.may_repeat(Place::Partition(&error.topic, partition), Effect::Read, code)
+    })
 }
 
 pub(crate) async fn erase(
@@ -73,7 +95,7 @@ async fn describe(
     let mut described = ask().await?;
     // Behind a load balancer, another node may have created the topic a moment ago.
     if matches!(described, Described::Error(_))
-        && matches!(timeout(REFRESH_TIMEOUT, caller.api.gateway.cluster().refresh()).await, Ok(Ok(())))
+        && matches!(timeout(ELECTION_PATIENCE, caller.api.gateway.cluster().refresh()).await, Ok(Ok(())))
     {
         described = ask().await?;
     }

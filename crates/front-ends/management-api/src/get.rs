@@ -8,6 +8,7 @@ use base64::prelude::BASE64_STANDARD;
 use highwater_gateway::{BrokerError, to};
 use highwater_queues::message::{content_bytes, set_delivery_count};
 use highwater_queues::{Deliverer, Delivery, QueueGrant, QueueSession};
+use highwater_types::limits::ELECTION_PATIENCE_LONG;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
@@ -20,8 +21,6 @@ use crate::reply::{Outcome, Reply};
 const MESSAGES_MAX: usize = 500;
 /// A response ends with the message that reaches this size.
 const RESPONSE_BYTES: usize = 8 << 20;
-/// Outlasts an election.
-const TAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, PartialEq)]
 enum Settlement {
@@ -58,9 +57,10 @@ pub(crate) async fn get(call: &Call) -> Outcome {
 
     let mut deliverer = session.deliverer();
     deliverer.meter.ready().await;
-    let (deliveries, waiting) = timeout(TAKE_TIMEOUT, take(call, &session, &queue, &mut deliverer, count))
-        .await
-        .map_err(|_| Reply::unavailable("the queue has not answered in time, and keeps its messages"))??;
+    let (deliveries, waiting) =
+        timeout(ELECTION_PATIENCE_LONG, take(call, &session, &queue, &mut deliverer, count))
+            .await
+            .map_err(|_| Reply::unavailable("the queue has not answered in time, and keeps its messages"))??;
     let behind = (waiting..waiting + deliveries.len() as u64).rev();
     let messages: Value = deliveries
         .iter()

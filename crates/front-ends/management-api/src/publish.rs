@@ -1,7 +1,5 @@
 //! Publishes one message, and responds once it is durable in all of its queues.
 
-use std::time::Duration;
-
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
@@ -12,6 +10,7 @@ use highwater_queues::carbon_copies::take_copy_keys;
 use highwater_queues::confirms::Confirms;
 use highwater_queues::message::content_bytes;
 use highwater_types::limits::AMQP_MESSAGE_BYTES_MAX;
+use highwater_types::limits::ELECTION_PATIENCE_LONG;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -19,8 +18,6 @@ use crate::call::{Call, text};
 use crate::properties;
 use crate::reply::{Outcome, Reply};
 
-/// Outlasts an election.
-const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A consumer gets all properties in one frame, which has at most 128 KiB.
 const HEADERS_BYTES_MAX: usize = 120 << 10;
 
@@ -56,7 +53,8 @@ pub(crate) async fn publish(call: &Call) -> Outcome {
         dead_letters.flush().await.map(|()| (unrouted.is_none(), has_failed))
     };
     // Goes on if the client goes away, so that the message keeps its places, and reaches all of its queues.
-    let stored = call.api.engine.detached().run_to_end(bytes, Box::pin(timeout(STORE_TIMEOUT, store))).await;
+    let stored =
+        call.api.engine.detached().run_to_end(bytes, Box::pin(timeout(ELECTION_PATIENCE_LONG, store))).await;
     let (is_routed, has_failed) = stored.map_err(|_| {
         Reply::unavailable("the message may not be stored, because a queue has no leader or a disk is full")
     })??;

@@ -4,7 +4,6 @@
 //! A read therefore sees the changes made through any node.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::lock::Mutex;
@@ -16,12 +15,10 @@ use highwater_gateway::access::Rights;
 use highwater_queues::{QueueEngine, QueueSession};
 use highwater_routing::{Binding, Destination, HostName, Policy, VirtualHost};
 use highwater_types::ErrorCode;
+use highwater_types::limits::ELECTION_PATIENCE;
 use tokio::time::timeout;
 
 use crate::ManagementError;
-
-/// Outlasts an election. Without a majority, the console and monitoring tools should get an answer before they give up.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) type Answer<'a, T> = BoxFuture<'a, Result<T, ManagementError>>;
 
@@ -112,7 +109,7 @@ impl ManagementSession {
     }
 
     async fn catch_up_for_read(&self) -> Result<bool, BrokerError> {
-        timeout(CATCH_UP_TIMEOUT, self.broker.queues().catch_up()).await.unwrap_or_else(|_| {
+        timeout(ELECTION_PATIENCE, self.broker.queues().catch_up()).await.unwrap_or_else(|_| {
             let message =
                 "this node cannot bring its metadata up to date; check that a majority of the nodes runs";
             Err(BrokerError::new(ErrorCode::Unavailable, message))

@@ -19,7 +19,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::access::{Access, Principal, Rights};
-use crate::forward::{CallKind, Forwarding, PooledClient, await_response, deadline_after};
+use crate::forward::{Forwarding, PooledClient, await_response, deadline_after};
+use crate::leader_calls::Effect;
 
 /// A working day.
 const COOKIE_LIFETIME: Duration = Duration::from_secs(8 * 60 * 60);
@@ -134,7 +135,7 @@ impl<'a> BrowserLogins<'a> {
             let Some(issuer) = issuer else { return self.use_here(request) };
             let PooledClient { mut client, slot: _slot } = self.forwarding.cluster(&issuer)?;
             let call = client.use_browser_login(self.forwarding.request(request));
-            await_response(&issuer, CallKind::Read, deadline_after(Duration::from_secs(1)), call).await
+            await_response(&issuer, Effect::Read, deadline_after(Duration::from_secs(1)), call).await
         })
     }
 }

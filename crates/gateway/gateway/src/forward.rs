@@ -1,7 +1,6 @@
 //! Forwards calls to partition leaders and group coordinators, and returns their responses.
 //!
-//! The broker determines the leader. A call is never sent twice: if the response is lost, only the client can decide
-//! whether to retry.
+//! Each call is sent once. [`crate::leader_calls`] decides where to, and whether to send it again.
 //!
 //! Invariant: a forwarded call is never forwarded again. Otherwise, two nodes that consider each other the leader would
 //! forward the call back and forth forever. The [`FORWARDED`] header marks a forwarded call. The login layer strips
@@ -41,6 +40,7 @@ use self::multiplexer::Multiplexer;
 use crate::access::Rights;
 use crate::convert::broker_error::from_status;
 use crate::dial::Dial;
+use crate::leader_calls::Effect;
 use crate::request_id::propagate_request_id;
 use crate::{convert, grpc_client};
 
@@ -232,31 +232,22 @@ impl Forwarding {
     }
 }
 
-/// Whether a call can change state. This determines the error that is returned if the response is lost.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CallKind {
-    /// Changes nothing, so a lost response has no consequences.
-    Read,
-    /// May change state. If the response is lost, the outcome is unknown.
-    Write,
-}
-
 /// Waits for the response to a call, at most until the deadline.
 pub async fn await_response<T>(
     leader: &LeaderHint,
-    kind: CallKind,
+    effect: Effect,
     deadline: Instant,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, BrokerError> {
     match timeout_at(deadline, call).await {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
-        Ok(Err(status)) => Err(call_error(leader, kind, &status)),
-        Err(_) => Err(timed_out(leader, kind)),
+        Ok(Err(status)) => Err(call_error(leader, effect, &status)),
+        Err(_) => Err(timed_out(leader, effect)),
     }
 }
 
 /// Returns the error for a failed call: either the leader's error or a connection error.
-pub fn call_error(leader: &LeaderHint, kind: CallKind, status: &Status) -> BrokerError {
+pub fn call_error(leader: &LeaderHint, effect: Effect, status: &Status) -> BrokerError {
     if v1::ErrorDetail::from_status(status).is_some() {
         return from_status(status);
     }
@@ -272,27 +263,27 @@ pub fn call_error(leader: &LeaderHint, kind: CallKind, status: &Status) -> Broke
         let message = format!("a message is too large for the leader, node {node} at {address}: {why}");
         return BrokerError::new(ErrorCode::MessageTooLarge, message);
     }
-    response_lost(leader, kind, why)
+    response_lost(leader, effect, why)
 }
 
 /// Returns the error for a leader that did not respond before the deadline.
-pub fn timed_out(leader: &LeaderHint, kind: CallKind) -> BrokerError {
+pub fn timed_out(leader: &LeaderHint, effect: Effect) -> BrokerError {
     let LeaderHint { node, address } = leader;
-    unanswered(kind, format!("the leader, node {node} at {address}, did not answer in time"))
+    unanswered(effect, format!("the leader, node {node} at {address}, did not answer in time"))
 }
 
 /// Returns the error for a call whose connection broke before the response was received.
-pub fn response_lost(leader: &LeaderHint, kind: CallKind, why: &str) -> BrokerError {
+pub fn response_lost(leader: &LeaderHint, effect: Effect, why: &str) -> BrokerError {
     let LeaderHint { node, address } = leader;
-    unanswered(kind, format!("the answer of the leader, node {node} at {address}, was lost: {why}"))
+    unanswered(effect, format!("the answer of the leader, node {node} at {address}, was lost: {why}"))
 }
 
-/// Returns the error for a call that was sent but got no response. For [`CallKind::Write`], the error reports
+/// Returns the error for a call that was sent but got no response. Unless the call only reads, the error reports
 /// that the outcome is unknown.
-pub(crate) fn unanswered(kind: CallKind, message: String) -> BrokerError {
-    match kind {
-        CallKind::Read => BrokerError::new(ErrorCode::Unavailable, message),
-        CallKind::Write => {
+pub(crate) fn unanswered(effect: Effect, message: String) -> BrokerError {
+    match effect {
+        Effect::Read => BrokerError::new(ErrorCode::Unavailable, message),
+        Effect::Idempotent | Effect::Once => {
             BrokerError::new(ErrorCode::Timeout, format!("{message}; it may or may not have taken effect"))
         }
     }
@@ -375,11 +366,11 @@ mod tests {
     fn an_unanswered_call_has_an_unknown_outcome_only_if_it_writes() {
         let leader = LeaderHint { node: NodeId(2), address: "n2:1".to_owned() };
         let broken = Status::unavailable("connection reset");
-        assert_eq!(call_error(&leader, CallKind::Write, &broken).code, ErrorCode::Timeout);
-        assert_eq!(call_error(&leader, CallKind::Read, &broken).code, ErrorCode::Unavailable);
+        assert_eq!(call_error(&leader, Effect::Once, &broken).code, ErrorCode::Timeout);
+        assert_eq!(call_error(&leader, Effect::Read, &broken).code, ErrorCode::Unavailable);
         let unreached = Status::from_error(Box::new(ConnectError("refused".into())));
-        assert_eq!(call_error(&leader, CallKind::Write, &unreached).code, ErrorCode::Unavailable);
+        assert_eq!(call_error(&leader, Effect::Once, &unreached).code, ErrorCode::Unavailable);
         let told = v1::ErrorDetail::new(ErrorCode::NoSpace, "full").into_status();
-        assert_eq!(call_error(&leader, CallKind::Write, &told).code, ErrorCode::NoSpace);
+        assert_eq!(call_error(&leader, Effect::Once, &told).code, ErrorCode::NoSpace);
     }
 }

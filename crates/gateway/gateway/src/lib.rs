@@ -27,6 +27,7 @@ mod grant;
 mod grpc_limits;
 pub mod inbound_body;
 pub mod inbound_budget;
+pub mod leader_calls;
 mod local_partitions;
 mod message_limit;
 pub mod quotas;

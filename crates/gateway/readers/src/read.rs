@@ -15,6 +15,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, StartAt};
 use highwater_proto::v1;
+use highwater_types::limits::ELECTION_PATIENCE;
 use highwater_types::{Backoff, ErrorCode};
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
@@ -36,8 +37,6 @@ pub const PAGE_RECORDS_MAX: u32 = 10_000;
 pub(crate) const PAGE_RECORDS_DEFAULT: u32 = 500;
 /// Proxies usually give up on a silent request after a minute.
 const WAIT_MS_MAX: u32 = 60_000;
-/// Outlasts an election. gRPC's own retry policy gives up sooner.
-pub(crate) const ELECTION_PATIENCE: Duration = Duration::from_secs(5);
 /// Shortest and longest pause before a retry. New records of healthy partitions wait this long too.
 const RETRY: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
 /// Most that a cursor takes without its partitions.

@@ -11,7 +11,6 @@ use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
 use highwater_proto::v1::transaction_service_client::TransactionServiceClient;
-use highwater_server::NodeConfig;
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 

@@ -3,13 +3,12 @@
 use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::work_service_client::WorkServiceClient;
-use highwater_server::NodeConfig;
 use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::amqp::failover::{cluster, coordinator};
 use crate::support::simulated::{Simulated, live};
-use crate::support::work_queues::{Queues, create, describe, put, queues, until_length};
+use crate::support::work_queues::{Queues, describe, put, queues, until_length};
 use crate::support::{AnyNode, TestNode};
 
 const QUEUE: &str = "jobs";

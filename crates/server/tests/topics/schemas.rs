@@ -7,11 +7,9 @@ use highwater_harness::{eventually, soon};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 use highwater_proto::v1;
-use highwater_proto::v1::access_service_client::AccessServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::schema_service_client::SchemaServiceClient;
 use highwater_proto::v1::{AccessOperation, ResourceKind};
-use highwater_server::NodeConfig;
 use highwater_types::topic_name::SCHEMAS_TOPIC;
 use tonic::transport::Channel;
 

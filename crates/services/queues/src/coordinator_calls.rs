@@ -11,9 +11,9 @@ use highwater_consumer_groups::share::{
     ShareJoin, ShareSettle, ShareTake, Unfinished,
 };
 use highwater_consumer_groups::{GroupName, MemberId};
-use highwater_gateway::forward::{
-    CallKind, Forwarding, PooledClient, await_response, deadline_after, response_lost,
-};
+use highwater_gateway::forward::{Forwarding, Origin, PooledClient, await_response, deadline_after};
+use highwater_gateway::leader_calls::Effect;
+use highwater_gateway::leader_calls::{LeaderCalls, Place};
 use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::share_group_service_client::ShareGroupServiceClient;
 use highwater_types::limits::GROUP_CALL_TIMEOUT_MS;
@@ -370,7 +370,7 @@ impl CoordinatorCalls {
     /// cluster has none yet.
     async fn coordinator_elsewhere(&self, group: &GroupName) -> Result<Option<Coordinator>, BrokerError> {
         self.broker.groups().ensure_shards().await?;
-        let found = self.broker.groups().coordinator_elsewhere(group).await?;
+        let found = self.leader_calls().leader(Place::Group(group)).await?;
         Ok(found.map(|node| Coordinator { node, group: group.clone() }))
     }
 
@@ -387,14 +387,13 @@ impl CoordinatorCalls {
         let PooledClient { client, slot: _slot } = self.forwarding.share_groups(node, wait)?;
         let within = Duration::from_millis(GROUP_CALL_TIMEOUT_MS).saturating_add(wait);
         let call = call(client, self.forwarding.request(message));
-        tokio::select! {
-            biased;
-            answer = await_response(node, CallKind::Write, deadline_after(within), call) => answer,
-            // A coordinator that has lost its power never answers. Its successor waits only for a short time until the
-            // consumers report which records they hold.
-            () = self.broker.groups().coordinator_changed(group, node.node) => {
-                Err(response_lost(node, CallKind::Write, "another node has become the coordinator"))
-            }
-        }
+        // A coordinator that has lost its power never answers. Its successor waits only for a short time until the
+        // consumers report which records they hold, so no call waits for the old one. The callers repeat what they may.
+        let answer = await_response(node, Effect::Idempotent, deadline_after(within), call);
+        self.leader_calls().while_leading(Place::Group(group), Some(node), Effect::Idempotent, answer).await
+    }
+
+    fn leader_calls(&self) -> LeaderCalls<'_> {
+        LeaderCalls::new(&self.broker, Origin::ThisNode)
     }
 }

@@ -8,14 +8,13 @@ use highwater_broker::BrokerError;
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{CheckedOffsets, Gaps, PartitionLog};
 use highwater_gateway::convert::read_epoch;
-use highwater_gateway::forward::{Forwarding, Origin};
 use highwater_types::Offset;
 use tokio::time::Instant;
 
 use crate::QueueTopic;
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::engine::READ_BYTES;
-use crate::leader_calls::fetch_records;
+use crate::leader_calls::fetch_now;
 
 /// Time after which a check starts no further read, because a client may be waiting. The next check continues there.
 const CHECK_TIME: Duration = Duration::from_secs(1);
@@ -104,9 +103,7 @@ impl CoordinatorCalls {
         first: Offset,
     ) -> Result<CheckedOffsets, BrokerError> {
         let Self { broker, forwarding } = self;
-        let leader = Forwarding::target(broker, Origin::Client, queue.name.as_str(), queue.partition.0);
-        let data = fetch_records(leader.as_ref(), broker, forwarding, queue, first, Duration::ZERO, READ_BYTES)
-            .await?;
+        let data = fetch_now(broker, forwarding, queue, first, READ_BYTES).await?;
         if data.leader_epoch.map(read_epoch).transpose()? != log.epoch {
             return Ok(CheckedOffsets::default());
         }

@@ -7,11 +7,12 @@ use std::time::Duration;
 use highwater_broker::{Broker, BrokerError, LeaderHint};
 use highwater_consumer_groups::share::{Gaps, PartitionLog};
 use highwater_gateway::calls::fetch::fetch_from;
-use highwater_gateway::calls::list_offsets::list_offsets;
+use highwater_gateway::calls::list_offsets::{self, list_offsets};
 use highwater_gateway::calls::produce::produce;
 use highwater_gateway::convert::broker_error::from_detail;
 use highwater_gateway::convert::{read_epoch, write_epoch};
 use highwater_gateway::forward::{Forwarding, Origin, missing_result};
+use highwater_gateway::leader_calls::{Effect, LeaderCalls};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId};
 
@@ -81,8 +82,24 @@ pub(crate) async fn read_records(
     offset: Offset,
     bytes_max: u32,
 ) -> Result<Vec<v1::Record>, BrokerError> {
-    let leader = Forwarding::target(broker, Origin::Client, queue.name.as_str(), queue.partition.0);
-    read_past_gaps(leader.as_ref(), broker, forwarding, queue, offset, Duration::ZERO, bytes_max).await
+    let read = |leader: Option<LeaderHint>| async move {
+        read_past_gaps(leader.as_ref(), broker, forwarding, queue, offset, Duration::ZERO, bytes_max).await
+    };
+    LeaderCalls::new(broker, Origin::ThisNode).call(queue.place(), Effect::Read, read).await
+}
+
+/// Like [`fetch_records`], without a wait, from whichever node leads the queue.
+pub(crate) async fn fetch_now(
+    broker: &Broker,
+    forwarding: &Forwarding,
+    queue: &QueueTopic,
+    offset: Offset,
+    bytes_max: u32,
+) -> Result<v1::RecordData, BrokerError> {
+    let read = |leader: Option<LeaderHint>| async move {
+        fetch_records(leader.as_ref(), broker, forwarding, queue, offset, Duration::ZERO, bytes_max).await
+    };
+    LeaderCalls::new(broker, Origin::ThisNode).call(queue.place(), Effect::Read, read).await
 }
 
 /// Like [`fetch_records`], but returns no records only at the end of the log.
@@ -193,12 +210,7 @@ pub(crate) async fn find_extent(
 }
 
 fn found(result: Option<v1::OffsetResult>) -> Result<v1::FoundOffset, BrokerError> {
-    use v1::offset_result::Result as Outcome;
-    match result.and_then(|result| result.result) {
-        Some(Outcome::Found(found)) => Ok(found),
-        Some(Outcome::Error(error)) => Err(from_detail(error)),
-        None => Err(missing_result()),
-    }
+    list_offsets::found(result.ok_or_else(missing_result)?)
 }
 
 /// Returns where the records of a leader epoch end in a log (exclusive).

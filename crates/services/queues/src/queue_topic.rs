@@ -1,21 +1,17 @@
 //! Where the messages of a queue are stored.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use highwater_broker::{Broker, BrokerError, QueueOnTopic};
 use highwater_consumer_groups::GroupName;
-use highwater_gateway::forward::{Forwarding, Origin};
+use highwater_gateway::forward::Origin;
+use highwater_gateway::leader_calls::{LeaderCalls, Place};
 use highwater_proto::v1;
 use highwater_routing::{HostName, RoutingError};
 use highwater_types::{ErrorCode, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
-use tokio::time::sleep;
 
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::stragglers::read_straggler;
-
-/// Short compared with an election.
-const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The topic that stores a queue's messages.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -83,19 +79,19 @@ impl QueueTopic {
         Err(BrokerError::invalid_request(RoutingError::ReadOnly { name: Arc::clone(&stream.name) }.to_string()))
     }
 
+    pub(crate) fn place(&self) -> Place<'_> {
+        Place::Partition(self.name.as_str(), self.partition.0)
+    }
+
     /// Gives up a request as soon as the queue has another leader, because a paused one never answers.
     pub(crate) async fn ask_leader<T>(
         &self,
         broker: &Broker,
         request: impl Future<Output = Result<T, BrokerError>>,
     ) -> Result<T, BrokerError> {
-        let leader = || Forwarding::target(broker, Origin::Client, self.name.as_str(), self.partition.0);
-        let asked = leader();
-        let replaced = async {
-            while leader() == asked {
-                sleep(LEADER_CHECK_INTERVAL).await;
-            }
-        };
+        let calls = LeaderCalls::new(broker, Origin::ThisNode);
+        let asked = calls.partition_leader(self.name.as_str(), self.partition.0);
+        let replaced = calls.until_replaced(self.place(), asked.as_ref());
         tokio::select! {
             biased;
             answer = request => answer,

@@ -4,22 +4,19 @@
 //! only if the queue has a dead-letter exchange already. The others are read from the log again.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use highwater_broker::{Broker, OutboundBudget, OutboundBytes};
 use highwater_consumer_groups::share::ShareDelivery;
 use highwater_records::Record;
 use highwater_routing::Queue;
 use highwater_types::TimestampMs;
+use highwater_types::limits::ELECTION_PATIENCE;
 use tokio::time::timeout;
 
 use crate::Message;
 use crate::dead_letters::NoCopy;
 use crate::queue_log::QueueLog;
 use crate::recent_records::size;
-
-/// Outlasts an election. The client's further commands wait meanwhile.
-const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A delivered message; see [`Deliverer::reject`](crate::Deliverer::reject).
 pub struct Rejectable {
@@ -67,7 +64,7 @@ impl Rejectable {
         match &self.content {
             Content::InMemory { record, .. } => Ok(record.clone()),
             Content::InLog { log, timestamp } => {
-                match timeout(READ_TIMEOUT, Box::pin(log.read(self.delivery))).await {
+                match timeout(ELECTION_PATIENCE, Box::pin(log.read(self.delivery))).await {
                     // A log that has lost its end may have another message at this offset.
                     Ok(Ok(read)) => read.filter(|record| record.timestamp == *timestamp).ok_or(NoCopy::Deleted),
                     Ok(Err(_)) | Err(_) => Err(NoCopy::Unreadable),

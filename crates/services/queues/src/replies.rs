@@ -6,7 +6,8 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, LeaderHint};
 use highwater_gateway::calls::produce::deliver_reply;
-use highwater_gateway::forward::{CallKind, PooledClient, await_response, deadline_after};
+use highwater_gateway::forward::{PooledClient, await_response, deadline_after};
+use highwater_gateway::leader_calls::Effect;
 use highwater_proto::v1;
 
 use crate::QueueEngine;
@@ -44,6 +45,6 @@ impl QueueEngine {
         };
         let PooledClient { mut client, slot: _slot } = self.0.forwarding.log(node)?;
         let call = client.produce(self.0.forwarding.request(request));
-        await_response(node, CallKind::Write, deadline_after(TIMEOUT), call).await.map(drop)
+        await_response(node, Effect::Once, deadline_after(TIMEOUT), call).await.map(drop)
     }
 }

@@ -3,17 +3,15 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
 
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{Outcome, PartitionLog, Withdrawn, upkeep_member};
-use highwater_gateway::forward::{Forwarding, Origin};
 use highwater_records::Record;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset};
 use tokio::sync::mpsc;
 
-use crate::leader_calls::fetch_records;
+use crate::leader_calls::fetch_now;
 use crate::record_source::stored;
 use crate::settler::{Held, HeldMessages, Outcomes, Settler};
 use crate::{QueueEngine, QueueTopic};
@@ -108,22 +106,7 @@ impl Withdrawal {
     /// Returns whether the offset has a marker or an aborted record.
     async fn is_gap(&self, offset: Offset) -> Result<bool, BrokerError> {
         let engine = &self.engine.0;
-        let leader = Forwarding::target(
-            &engine.broker,
-            Origin::Client,
-            self.queue.name.as_str(),
-            self.queue.partition.0,
-        );
-        let data = fetch_records(
-            leader.as_ref(),
-            &engine.broker,
-            &engine.forwarding,
-            &self.queue,
-            offset,
-            Duration::ZERO,
-            1,
-        )
-        .await?;
+        let data = fetch_now(&engine.broker, &engine.forwarding, &self.queue, offset, 1).await?;
         Ok(data.records.is_empty() && data.next_offset > offset.0)
     }
 

@@ -13,6 +13,7 @@ use highwater_gateway::calls::produce::produce;
 use highwater_gateway::convert::broker_error::{from_detail, shutting_down};
 use highwater_gateway::forward::{Forwarding, Origin, missing_result};
 use highwater_proto::v1;
+use highwater_types::limits::ELECTION_PATIENCE_LONG;
 use highwater_types::topic_name::SCHEMAS_TOPIC;
 use highwater_types::{Backoff, ErrorCode, Offset};
 use parking_lot::Mutex;
@@ -24,8 +25,6 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::catalog::{Catalog, Entry, Nonce, Revision};
 use crate::wire;
 
-/// Outlasts an election, and ends before clients give up without having seen the reason.
-const CATCH_UP_WAIT: Duration = Duration::from_secs(8);
 /// A leader that has not answered by then may be frozen, and another one may have been elected.
 const CALL_WAIT: Duration = Duration::from_secs(2);
 /// An idle follower asks this often.
@@ -94,7 +93,7 @@ impl Log {
 
     /// Returns a catalog with all changes that any node has confirmed before `since` (SR4). Cancel-safe.
     pub(crate) async fn catch_up(self: &Arc<Self>, since: Instant) -> Result<Arc<Catalog>, BrokerError> {
-        self.catch_up_by(since, Instant::now() + CATCH_UP_WAIT).await
+        self.catch_up_by(since, Instant::now() + ELECTION_PATIENCE_LONG).await
     }
 
     /// Like [`Log::catch_up`], for a caller with a deadline of its own.

@@ -61,6 +61,18 @@ impl ConsumerGroups {
         leads.is_ok_and(|leads| leads.is_ok()).then(|| self.cluster.node()).ok_or_else(|| no_coordinator(group))
     }
 
+    /// Returns whether a group can get a new coordinator, as far as this node can tell.
+    pub fn can_elect(&self, group: &GroupName) -> bool {
+        shard_of(&self.cluster.image(), group).is_some_and(|shard| self.cluster.reaches_majority_of(shard))
+    }
+
+    /// Like [`ConsumerGroups::can_elect`], for all groups. False until the first group is created.
+    pub fn can_elect_all(&self) -> bool {
+        let image = self.cluster.image();
+        shards_of(&image).next().is_some()
+            && shards_of(&image).all(|shard| self.cluster.reaches_majority_of(shard))
+    }
+
     /// Waits until a node other than `before` coordinates a group. Cancel-safe.
     pub async fn coordinator_changed(&self, group: &GroupName, before: NodeId) {
         let Some(shard) = shard_of(&self.cluster.image(), group) else { return pending().await };

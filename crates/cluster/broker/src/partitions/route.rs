@@ -145,6 +145,12 @@ impl Partitions {
         self.other_leader(&image, topic, index, &self.route_within(&image, topic, index))
     }
 
+    /// See [`Cluster::reaches_majority_of`](highwater_node_runtime::cluster::Cluster::reaches_majority_of).
+    pub fn can_elect(&self, topic: &str, index: PartitionIndex) -> bool {
+        let topic = self.cluster.image().topic_by_name(topic).map(|topic| topic.id);
+        topic.is_some_and(|topic| self.cluster.reaches_majority_of(PartitionId { topic, index }))
+    }
+
     /// Returns the leader of a partition if it is another node. `local` is the result of
     /// [`Partitions::route_within`].
     fn other_leader(

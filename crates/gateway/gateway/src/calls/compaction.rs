@@ -1,16 +1,13 @@
 //! `CompactPartition` and `DescribeCompaction`, which the partition's leader answers.
 
-use std::time::Duration;
-
-use highwater_broker::BrokerError;
+use highwater_broker::{BrokerError, TopicRef};
 use highwater_proto::v1;
-use highwater_types::{PartitionIndex, limits};
+use highwater_types::PartitionIndex;
 
+use super::AdminClient;
 use super::authorize::Authorize as _;
-use crate::forward::{CallKind, Forwarding, PooledClient, await_response, deadline_after};
+use crate::leader_calls::{Effect, Place};
 use crate::{Session, convert};
-
-const FORWARD_TIMEOUT: Duration = Duration::from_millis(limits::ADMIN_TIMEOUT_MS);
 
 impl Session {
     /// Lets all replicas of a partition compact and erase now.
@@ -19,14 +16,14 @@ impl Session {
         request: v1::CompactPartitionRequest,
     ) -> Result<v1::CompactPartitionResponse, BrokerError> {
         request.authorize(self)?;
-        if let Some(leader) = Forwarding::target(&self.broker, self.origin, &request.topic, request.partition) {
-            let PooledClient { mut client, slot: _slot } = self.forwarding.admin(&leader)?;
-            let call = client.compact_partition(self.forwarding.request(request));
-            return await_response(&leader, CallKind::Write, deadline_after(FORWARD_TIMEOUT), call).await;
-        }
-        let topic = convert::topic_ref(request.topic, &request.topic_id)?;
-        let below = self.broker.partitions().compact_now(&topic, PartitionIndex(request.partition)).await?;
-        Ok(v1::CompactPartitionResponse { below_offset: below.0 })
+        let (topic, index) =
+            (&convert::topic_ref(request.topic.clone(), &request.topic_id)?, PartitionIndex(request.partition));
+        let here = || async move {
+            let below = self.broker.partitions().compact_now(topic, index).await?;
+            Ok(v1::CompactPartitionResponse { below_offset: below.0 })
+        };
+        let there = |mut client: AdminClient, request| async move { client.compact_partition(request).await };
+        self.administer(Place::Partition(&topic.name, index.0), Effect::Idempotent, &request, here, there).await
     }
 
     /// Reports how far each replica of a partition has compacted.
@@ -35,14 +32,19 @@ impl Session {
         request: v1::DescribeCompactionRequest,
     ) -> Result<v1::DescribeCompactionResponse, BrokerError> {
         request.authorize(self)?;
-        if let Some(leader) = Forwarding::target(&self.broker, self.origin, &request.topic, request.partition) {
-            let PooledClient { mut client, slot: _slot } = self.forwarding.admin(&leader)?;
-            let call = client.describe_compaction(self.forwarding.request(request));
-            return await_response(&leader, CallKind::Read, deadline_after(FORWARD_TIMEOUT), call).await;
-        }
-        let topic = convert::topic_ref(request.topic, &request.topic_id)?;
-        let described =
-            self.broker.partitions().describe_compaction(&topic, PartitionIndex(request.partition)).await?;
+        let (topic, index) =
+            (&convert::topic_ref(request.topic.clone(), &request.topic_id)?, PartitionIndex(request.partition));
+        let here = || self.describe_compaction_here(topic, index);
+        let there = |mut client: AdminClient, request| async move { client.describe_compaction(request).await };
+        self.administer(Place::Partition(&topic.name, index.0), Effect::Read, &request, here, there).await
+    }
+
+    async fn describe_compaction_here(
+        &self,
+        topic: &TopicRef,
+        index: PartitionIndex,
+    ) -> Result<v1::DescribeCompactionResponse, BrokerError> {
+        let described = self.broker.partitions().describe_compaction(topic, index).await?;
         let replicas = described.replicas.into_iter().map(|(node, status)| {
             let (is_reachable, status) = (status.is_some(), status.unwrap_or_default());
             v1::ReplicaCompaction {

@@ -1,19 +1,18 @@
 //! `DeleteRecords`: the leader of each partition deletes the records before a given offset.
 
 use std::collections::HashSet;
-use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use highwater_broker::{Broker, BrokerError, DeleteRecords, LeaderHint};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, PartitionIndex, limits};
+use highwater_proto::v1::delete_records_result::Result as Outcome;
+use highwater_types::{Offset, PartitionIndex, limits};
 
 use super::authorize::Authorize as _;
-use crate::convert::broker_error::detail;
-use crate::forward::{
-    CallKind, Forwarding, LeaderPart, Origin, PooledClient, await_response, deadline_after, merge,
-    missing_result, split_by_leader,
-};
+use super::{AdminClient, administer_at};
+use crate::convert::broker_error::{detail, from_detail};
+use crate::forward::{Forwarding, Origin, missing_result};
+use crate::leader_calls::{Effect, LeaderCalls};
 use crate::{Session, convert};
 
 impl Session {
@@ -36,75 +35,49 @@ pub fn delete_records<'a>(
     request: v1::DeleteRecordsRequest,
 ) -> BoxFuture<'a, Result<v1::DeleteRecordsResponse, BrokerError>> {
     Box::pin(async move {
-        let asked = &request.partitions;
-        let distinct: HashSet<u32> = asked.iter().map(|asked| asked.partition).collect();
-        let target = |asked: &v1::DeleteRecordsPartition| {
-            Forwarding::target(broker, origin, &request.topic, asked.partition)
+        let (request, asked) = (&request, &request.partitions);
+        let topic = &convert::topic_ref(request.topic.clone(), &request.topic_id)?;
+        let deletes = &asked.iter().copied().map(parse).collect::<Result<Vec<_>, _>>()?;
+        let partitions: Vec<u32> = asked.iter().map(|asked| asked.partition).collect();
+        // Without an offset, an attempt that arrives late would delete newer records.
+        let effect = if deletes.iter().all(|delete| delete.before.is_some()) {
+            Effect::Idempotent
+        } else {
+            Effect::Once
         };
-        let is_sound = distinct.len() == asked.len() && asked.len() <= limits::PARTITIONS_PER_REQUEST_MAX;
-        let is_parsed = asked.iter().all(|asked| parse(*asked).is_ok());
-        // Do not forward any part of an invalid request. This node rejects it as a whole, before any records are
-        // deleted.
-        if !is_sound || !is_parsed || asked.iter().all(|asked| target(asked).is_none()) {
-            return serve_locally(broker, request).await;
-        }
-        let parts =
-            split_by_leader(asked.iter().map(target)).into_iter().map(|LeaderPart { leader, indexes }| {
-                let partitions = indexes.iter().map(|&index| asked[index]).collect();
-                let part = v1::DeleteRecordsRequest { partitions, ..request.clone() };
-                async move {
-                    let deleted = match &leader {
-                        None => serve_locally(broker, part).await,
-                        Some(leader) => forward(forwarding, leader, part).await,
-                    };
-                    let results = match deleted {
-                        Ok(deleted) => deleted.results,
-                        Err(error) => {
-                            indexes.iter().map(|&index| failed(asked[index].partition, error.clone())).collect()
-                        }
-                    };
-                    (indexes, results)
-                }
-            });
-        let parts = join_all(parts).await;
-        let unknown = || BrokerError::new(ErrorCode::Timeout, missing_result().message);
-        let results = merge(asked.len(), parts, |index| failed(asked[index].partition, unknown()));
-        Ok(v1::DeleteRecordsResponse { results })
+        let attempt = |leader: Option<LeaderHint>, positions: Vec<usize>| async move {
+            let Some(leader) = leader else {
+                let deletes: Vec<_> = positions.iter().map(|position| deletes[*position]).collect();
+                return broker.partitions().delete_records(topic, &deletes).await;
+            };
+            let partitions = positions.iter().map(|position| asked[*position]).collect();
+            let part = v1::DeleteRecordsRequest { partitions, ..request.clone() };
+            let call = |mut client: AdminClient, request| async move { client.delete_records(request).await };
+            let deleted = administer_at(forwarding, &leader, effect, part, call).await?;
+            Ok(deleted.results.into_iter().map(log_start).collect())
+        };
+        let distinct = partitions.iter().collect::<HashSet<_>>().len();
+        let outcomes =
+            if distinct == asked.len() && (1..=limits::PARTITIONS_PER_REQUEST_MAX).contains(&distinct) {
+                LeaderCalls::new(broker, origin).call_each(&topic.name, &partitions, effect, attempt).await?
+            } else {
+                // This node rejects an invalid request as a whole, before any leader deletes records.
+                broker.partitions().delete_records(topic, deletes).await?
+            };
+        let results = partitions.into_iter().zip(outcomes).map(|(partition, outcome)| {
+            let result = outcome
+                .map_or_else(|error| Outcome::Error(detail(error)), |start| Outcome::LogStartOffset(start.0));
+            v1::DeleteRecordsResult { partition, result: Some(result) }
+        });
+        Ok(v1::DeleteRecordsResponse { results: results.collect() })
     })
 }
 
-async fn serve_locally(
-    broker: &Broker,
-    request: v1::DeleteRecordsRequest,
-) -> Result<v1::DeleteRecordsResponse, BrokerError> {
-    let topic = convert::topic_ref(request.topic, &request.topic_id)?;
-    let deletes = request.partitions.into_iter().map(parse).collect::<Result<Vec<_>, _>>()?;
-    let outcomes = broker.partitions().delete_records(&topic, &deletes).await?;
-    let results = deletes.iter().zip(outcomes).map(|(delete, outcome)| {
-        use v1::delete_records_result::Result as Outcome;
-        let result = match outcome {
-            Ok(log_start) => Outcome::LogStartOffset(log_start.0),
-            Err(error) => Outcome::Error(detail(error)),
-        };
-        v1::DeleteRecordsResult { partition: delete.partition.0, result: Some(result) }
-    });
-    Ok(v1::DeleteRecordsResponse { results: results.collect() })
-}
-
-async fn forward(
-    forwarding: &Forwarding,
-    leader: &LeaderHint,
-    request: v1::DeleteRecordsRequest,
-) -> Result<v1::DeleteRecordsResponse, BrokerError> {
-    let PooledClient { mut client, slot: _slot } = forwarding.admin(leader)?;
-    let call = client.delete_records(forwarding.request(request));
-    let deadline = deadline_after(Duration::from_millis(limits::ADMIN_TIMEOUT_MS));
-    await_response(leader, CallKind::Write, deadline, call).await
-}
-
-fn failed(partition: u32, error: BrokerError) -> v1::DeleteRecordsResult {
-    let error = detail(error.with_partition(PartitionIndex(partition)));
-    v1::DeleteRecordsResult { partition, result: Some(v1::delete_records_result::Result::Error(error)) }
+fn log_start(deleted: v1::DeleteRecordsResult) -> Result<Offset, BrokerError> {
+    match deleted.result.ok_or_else(missing_result)? {
+        Outcome::LogStartOffset(start) => Ok(Offset(start)),
+        Outcome::Error(error) => Err(from_detail(error)),
+    }
 }
 
 /// Converts the request for one partition. Offset −1 means the high watermark.

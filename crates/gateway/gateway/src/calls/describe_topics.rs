@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_broker::{Broker, BrokerError, LeaderHint};
+use highwater_broker::{BrokerError, LeaderHint};
 use highwater_proto::v1;
 use highwater_proto::v1::describe_topics_result::Result as Described;
 use highwater_types::{ErrorCode, Gather as _, NodeId, limits};
@@ -14,7 +14,9 @@ use super::authorize::Authorize as _;
 use crate::Session;
 use crate::convert::broker_error::detail;
 use crate::convert::topic_description::description;
-use crate::forward::{CallKind, Forwarding, Origin, PooledClient, await_response, deadline_after};
+use crate::forward::{Forwarding, Origin, PooledClient, await_response, deadline_after, timed_out};
+use crate::leader_calls::Effect;
+use crate::leader_calls::{LeaderCalls, Place};
 
 /// Timeout for querying a node that leads one of the partitions.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,26 +49,49 @@ impl Session {
                 return Err(BrokerError::invalid_request(message));
             }
             self.cluster().wait_for_version(request.min_metadata_version).await?;
-            let metadata_version = self.cluster().version();
-            let results = request.names.into_iter().map(|name| {
-                let result = match self.broker.topics().describe(&name, request.include_offsets) {
-                    Ok(topic) => Described::Topic(description(topic)),
-                    Err(error) => Described::Error(detail(error)),
-                };
-                v1::DescribeTopicsResult { name, result: Some(result) }
-            });
-            let mut results: Vec<_> = results.collect();
-            if self.origin == Origin::Client && request.include_offsets {
-                add_remote_state(&self.broker, &self.forwarding, &mut results).await;
+            let (calls, mut patience) = (self.leader_calls(), self.leader_calls().patience());
+            loop {
+                let metadata_version = self.cluster().version();
+                let mut results: Vec<_> = request
+                    .names
+                    .iter()
+                    .map(|name| self.describe_here(name, request.include_offsets))
+                    .collect();
+                let asks_leaders = self.origin == Origin::Client && request.include_offsets;
+                if asks_leaders {
+                    add_remote_state(self, &mut results).await;
+                }
+                if !(asks_leaders
+                    && topics(&mut results).any(|topic| awaits_election(calls, topic))
+                    && patience.pause().await)
+                {
+                    return Ok(v1::DescribeTopicsResponse { results, metadata_version });
+                }
             }
-            Ok(v1::DescribeTopicsResponse { results, metadata_version })
         })
     }
+
+    fn describe_here(&self, name: &str, include_offsets: bool) -> v1::DescribeTopicsResult {
+        let result = match self.broker.topics().describe(name, include_offsets) {
+            Ok(topic) => Described::Topic(description(topic)),
+            Err(error) => Described::Error(detail(error)),
+        };
+        v1::DescribeTopicsResult { name: name.to_owned(), result: Some(result) }
+    }
+}
+
+fn awaits_election(calls: LeaderCalls<'_>, topic: &v1::TopicDescription) -> bool {
+    topic.partitions.iter().any(|partition| {
+        let code = partition.error.as_ref().and_then(v1::ErrorDetail::error_code);
+        code.is_some_and(|code| {
+            calls.may_repeat(Place::Partition(&topic.name, partition.partition), Effect::Read, code)
+        })
+    })
 }
 
 /// Adds the data that other nodes report. The leaders report the offsets, leader epoch and lag of their
 /// partitions, or an error if these are unknown. Each node reports the state of its own replicas.
-async fn add_remote_state(broker: &Broker, forwarding: &Forwarding, results: &mut [v1::DescribeTopicsResult]) {
+async fn add_remote_state(session: &Session, results: &mut [v1::DescribeTopicsResult]) {
     let mut names: BTreeMap<(u64, String), NodeQuery> = BTreeMap::new();
     for topic in topics(results) {
         for partition in &topic.partitions {
@@ -78,7 +103,7 @@ async fn add_remote_state(broker: &Broker, forwarding: &Forwarding, results: &mu
             let others = partition
                 .replicas
                 .iter()
-                .filter_map(|replica| broker.cluster().reachable_node(NodeId(replica.node_id)));
+                .filter_map(|replica| session.broker.cluster().reachable_node(NodeId(replica.node_id)));
             for other in others {
                 names.entry((other.node.0, other.address)).or_default().names.insert(topic.name.clone());
             }
@@ -89,7 +114,11 @@ async fn add_remote_state(broker: &Broker, forwarding: &Forwarding, results: &mu
     }
     let asked = names.into_iter().map(|((node, address), asked)| async move {
         let node = LeaderHint { node: NodeId(node), address };
-        let told = ask(forwarding, &node, asked).await;
+        let told = tokio::select! {
+        biased;
+        told = ask(&session.forwarding, &node, asked) => told,
+        () = session.leader_calls().until_unreachable(node.node) => Err(timed_out(&node, Effect::Read)),
+        };
         ((node.node.0, node.address), told)
     });
     let told: BTreeMap<(u64, String), NodeAnswer> = join_all(asked).await.into_iter().gather();
@@ -175,7 +204,7 @@ async fn ask(forwarding: &Forwarding, leader: &LeaderHint, asked: NodeQuery) -> 
         ..v1::DescribeTopicsRequest::default()
     };
     let call = client.describe_topics(forwarding.request(request));
-    let answer = await_response(leader, CallKind::Read, deadline_after(deadline), call).await?;
+    let answer = await_response(leader, Effect::Read, deadline_after(deadline), call).await?;
     let topics = answer.results.into_iter().filter_map(|result| match result.result {
         Some(Described::Topic(topic)) => Some(topic),
         _ => None,

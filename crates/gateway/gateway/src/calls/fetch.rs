@@ -22,9 +22,10 @@ use crate::convert::encoded_records::{ENCODED_FORMAT, Encoder};
 use crate::convert::record_format::{self, RecordFormat};
 use crate::convert::{self};
 use crate::forward::{
-    CallKind, Forwarding, LeaderPart, Origin, PooledClient, await_response, deadline_after, missing_result,
+    Forwarding, LeaderPart, Origin, PooledClient, await_response, deadline_after, missing_result,
     split_by_leader,
 };
+use crate::leader_calls::Effect;
 use crate::{MessageLimit, Session};
 
 /// Time allowed for another node to read the records, on top of the wait time in the request. The node might
@@ -176,7 +177,7 @@ async fn forward_once(
     let fetched = async {
         let PooledClient { mut client, slot: _slot } = forwarding.records(leader, wait)?;
         let call = client.fetch(forwarding.request(request.clone()));
-        await_response(leader, CallKind::Read, deadline_after(wait + FORWARD_TIMEOUT), call).await
+        await_response(leader, Effect::Read, deadline_after(wait + FORWARD_TIMEOUT), call).await
     };
     let answer = match fetched.await {
         Ok(answer) if answer.results.len() == asked.len() => answer,

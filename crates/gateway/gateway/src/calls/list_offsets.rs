@@ -1,18 +1,18 @@
 //! `ListOffsets`: the leader of each partition finds the requested offsets.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use highwater_broker::{Broker, BrokerError, FoundOffset, LeaderHint, OffsetLookup, OffsetQuery};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, PartitionIndex, TimestampMs, limits};
+use highwater_proto::v1::offset_result::Result as Outcome;
+use highwater_types::{PartitionIndex, TimestampMs, limits};
 
 use super::authorize::Authorize as _;
-use crate::convert::broker_error::detail;
-use crate::forward::{
-    CallKind, Forwarding, LeaderPart, Origin, PooledClient, await_response, deadline_after, merge,
-    missing_result, split_by_leader,
-};
+use crate::convert::broker_error::{detail, from_detail};
+use crate::forward::{Forwarding, Origin, PooledClient, await_response, deadline_after, missing_result};
+use crate::leader_calls::{Effect, LeaderCalls};
 use crate::{Session, convert};
 
 /// Timeout for another node's response. To find an offset by timestamp, the node might have to read old
@@ -38,48 +38,46 @@ pub fn list_offsets<'a>(
     request: v1::ListOffsetsRequest,
 ) -> BoxFuture<'a, Result<v1::ListOffsetsResponse, BrokerError>> {
     Box::pin(async move {
+        let (request, topic_id) = (&request, &OnceLock::new());
+        let topic = &convert::topic_ref(request.topic.clone(), &request.topic_id)?;
+        let lookups = &request.queries.iter().copied().map(parse).collect::<Result<Vec<_>, _>>()?;
         let partitions: Vec<u32> = request.queries.iter().map(|query| query.partition).collect();
-        if partitions.len() > limits::PARTITIONS_PER_REQUEST_MAX {
-            return serve_locally(broker, request).await;
-        }
-        let target = |partition: &u32| Forwarding::target(broker, origin, &request.topic, *partition);
-        let shares = split_by_leader(partitions.iter().map(target));
-        if shares.iter().all(|share| share.leader.is_none()) {
-            return serve_locally(broker, request).await;
-        }
-        let asked = shares.into_iter().map(|LeaderPart { leader, indexes }| {
-            let queries = indexes.iter().map(|&index| request.queries[index]).collect();
-            let part = v1::ListOffsetsRequest { queries, ..request.clone() };
-            async move {
-                let found = match &leader {
-                    None => serve_locally(broker, part).await,
-                    Some(leader) => forward(forwarding, leader, part).await,
-                };
-                (indexes, found)
-            }
-        });
-        let mut topic_id = String::new();
-        let mut parts = Vec::new();
-        for (indexes, found) in join_all(asked).await {
-            let results = match found {
-                Ok(found) => {
-                    topic_id = found.topic_id;
-                    found.results
-                }
-                // An invalid request must fail as a whole, not per partition.
-                Err(error) if error.code == ErrorCode::InvalidRequest => return Err(error),
-                Err(error) => indexes.iter().map(|&index| failed(partitions[index], error.clone())).collect(),
+        let attempt = |leader: Option<LeaderHint>, positions: Vec<usize>| async move {
+            let Some(leader) = leader else {
+                let lookups = positions.iter().map(|position| lookups[*position]).collect();
+                let listed = broker.partitions().list_offsets(topic, lookups).await?;
+                topic_id.get_or_init(|| listed.topic_id.to_string());
+                return Ok(listed.results.into_iter().map(|found| found.map(render)).collect());
             };
-            parts.push((indexes, results));
-        }
-        let results = merge(partitions.len(), parts, |index| failed(partitions[index], missing_result()));
-        Ok(v1::ListOffsetsResponse { topic_id, results })
+            let queries = positions.iter().map(|position| request.queries[*position]).collect();
+            let listed =
+                forward(forwarding, &leader, v1::ListOffsetsRequest { queries, ..request.clone() }).await?;
+            topic_id.get_or_init(|| listed.topic_id);
+            Ok(listed.results.into_iter().map(found).collect())
+        };
+        let outcomes = if (1..=limits::PARTITIONS_PER_REQUEST_MAX).contains(&partitions.len()) {
+            LeaderCalls::new(broker, origin).call_each(&topic.name, &partitions, Effect::Read, attempt).await?
+        } else {
+            // The broker says what is wrong with the number.
+            attempt(None, (0..partitions.len()).collect()).await?
+        };
+        let results = partitions.into_iter().zip(outcomes).map(|(partition, outcome)| {
+            let result = outcome.map_or_else(|error| Outcome::Error(detail(error)), Outcome::Found);
+            v1::OffsetResult { partition, result: Some(result) }
+        });
+        Ok(v1::ListOffsetsResponse {
+            topic_id: topic_id.get().cloned().unwrap_or_default(),
+            results: results.collect(),
+        })
     })
 }
 
-fn failed(partition: u32, error: BrokerError) -> v1::OffsetResult {
-    let error = detail(error.with_partition(PartitionIndex(partition)));
-    v1::OffsetResult { partition, result: Some(v1::offset_result::Result::Error(error)) }
+/// Returns what a leader has found in one partition.
+pub fn found(result: v1::OffsetResult) -> Result<v1::FoundOffset, BrokerError> {
+    match result.result.ok_or_else(missing_result)? {
+        Outcome::Found(found) => Ok(found),
+        Outcome::Error(error) => Err(from_detail(error)),
+    }
 }
 
 async fn forward(
@@ -89,27 +87,7 @@ async fn forward(
 ) -> Result<v1::ListOffsetsResponse, BrokerError> {
     let PooledClient { mut client, slot: _slot } = forwarding.log(leader)?;
     let call = client.list_offsets(forwarding.request(request));
-    await_response(leader, CallKind::Read, deadline_after(FORWARD_TIMEOUT), call).await
-}
-
-async fn serve_locally(
-    broker: &Broker,
-    request: v1::ListOffsetsRequest,
-) -> Result<v1::ListOffsetsResponse, BrokerError> {
-    let topic = convert::topic_ref(request.topic, &request.topic_id)?;
-    let queries = request.queries.into_iter().map(parse).collect::<Result<Vec<_>, BrokerError>>()?;
-    let partitions: Vec<_> = queries.iter().map(|lookup| lookup.partition).collect();
-    let listed = broker.partitions().list_offsets(&topic, queries).await?;
-    let results = partitions.into_iter().zip(listed.results).map(|(partition, result)| {
-        use v1::offset_result::Result as Outcome;
-        let result = match result {
-            Ok(found) => Outcome::Found(render(found)),
-            Err(error) => Outcome::Error(detail(error)),
-        };
-        v1::OffsetResult { partition: partition.0, result: Some(result) }
-    });
-    let results = results.collect();
-    Ok(v1::ListOffsetsResponse { topic_id: listed.topic_id.to_string(), results })
+    await_response(leader, Effect::Read, deadline_after(FORWARD_TIMEOUT), call).await
 }
 
 fn parse(query: v1::OffsetQuery) -> Result<OffsetLookup, BrokerError> {

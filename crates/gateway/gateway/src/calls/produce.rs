@@ -13,7 +13,8 @@ use super::added_partitions::catch_up;
 use super::authorize::Authorize as _;
 use crate::Session;
 use crate::convert::{self, broker_error};
-use crate::forward::{CallKind, Forwarding, Origin, PooledClient, await_response, deadline_after};
+use crate::forward::{Forwarding, Origin, PooledClient, await_response, deadline_after};
+use crate::leader_calls::Effect;
 
 impl Session {
     /// Appends a batch, on whichever node leads the partition. Returns once the batch is committed.
@@ -68,7 +69,7 @@ pub(super) async fn forward(
     let left = deadline.saturating_duration_since(Instant::now());
     request.timeout_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX).max(1);
     let call = client.produce(forwarding.request(request));
-    let produced = await_response(leader, CallKind::Write, deadline_after(left), call).await?;
+    let produced = await_response(leader, Effect::Once, deadline_after(left), call).await?;
     Ok(v1::ProduceResponse { leader: Some(broker_error::hint(leader.clone())), ..produced })
 }
 

@@ -1,15 +1,14 @@
 //! `RecoverPartition`, which the node with the partition's best replica answers.
 
-use std::time::Duration;
-
 use highwater_broker::{BrokerError, Recovery};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, Offset, limits};
+use highwater_types::{ErrorCode, Offset};
 
-use crate::forward::{CallKind, Origin, PooledClient, await_response, deadline_after};
+use super::{AdminClient, administer_at};
+use crate::forward::Origin;
+use crate::leader_calls::Effect;
 use crate::{Session, convert, to};
 
-const FORWARD_TIMEOUT: Duration = Duration::from_millis(limits::ADMIN_TIMEOUT_MS);
 /// A node without a replica names one that has any, and that names the best.
 const HINTS_MAX: usize = 2;
 
@@ -30,9 +29,9 @@ impl Session {
             else {
                 break;
             };
-            let PooledClient { mut client, slot: _slot } = self.forwarding.admin(&node)?;
-            let call = client.recover_partition(self.forwarding.request(request.clone()));
-            outcome = await_response(&node, CallKind::Write, deadline_after(FORWARD_TIMEOUT), call).await;
+            let call =
+                |mut client: AdminClient, request| async move { client.recover_partition(request).await };
+            outcome = administer_at(&self.forwarding, &node, Effect::Once, request.clone(), call).await;
         }
         outcome
     }

@@ -16,6 +16,7 @@ use highwater_access::Transfer;
 use highwater_broker::{BrokerError, TopicRef, WriteTarget};
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
+use highwater_types::limits::ELECTION_PATIENCE;
 use prost::Message as _;
 use tokio::time::timeout;
 
@@ -25,8 +26,6 @@ pub use self::topic_write::{TopicWrite, WriteOutcome};
 use crate::compute::in_place;
 use crate::{Session, to};
 
-/// Outlasts an election.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Short, because a request holds its memory while it waits for the quota. The write must also end within a usual
 /// deadline of 5 s: otherwise its retry pays the quota again, and can be just as late.
 const QUOTA_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -114,7 +113,7 @@ impl Session {
             Err(error) if !is_unknown_topic(&error) => return Err(error),
             _ => {}
         }
-        let refreshed = timeout(REFRESH_TIMEOUT, self.broker.cluster().refresh()).await;
+        let refreshed = timeout(ELECTION_PATIENCE, self.broker.cluster().refresh()).await;
         if resend == Resend::WholeRequest && !matches!(refreshed, Ok(Ok(()))) {
             let message =
                 format!("this node cannot get the current metadata of topic '{}'; try again", topic.name);

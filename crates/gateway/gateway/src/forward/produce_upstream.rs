@@ -24,8 +24,9 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use super::{CallKind, Forwarding, Origin, PooledClient, response_lost, timed_out, unanswered};
+use super::{Forwarding, Origin, PooledClient, response_lost, timed_out, unanswered};
 use crate::convert::broker_error::{detail, hint};
+use crate::leader_calls::Effect;
 
 /// Interval between two looks at whether a leader that has not accepted the connection is still reachable.
 const REACHABILITY_INTERVAL: Duration = Duration::from_millis(250);
@@ -78,7 +79,7 @@ impl ProduceUpstreams {
                     outcome.map(|produced| v1::ProduceResponse { leader: Some(hint(leader)), ..produced })
                 }
                 Ok(Err(_)) => Err(detail(shared.unsent(&leader))),
-                Err(_) => Err(detail(timed_out(&leader, CallKind::Write))),
+                Err(_) => Err(detail(timed_out(&leader, Effect::Once))),
             }
         }
     }
@@ -166,7 +167,7 @@ impl Shared {
         let outcome = match answer.result {
             Some(Answer::Ack(produced)) => Ok(produced),
             Some(Answer::Error(error)) => Err(error),
-            None => Err(detail(unanswered(CallKind::Write, "the leader's answer is empty".to_owned()))),
+            None => Err(detail(unanswered(Effect::Once, "the leader's answer is empty".to_owned()))),
         };
         // Ignore the error: the caller might have stopped waiting at its deadline.
         let _ = waiting.send(outcome);
@@ -180,7 +181,7 @@ impl Shared {
             std::mem::take(&mut sent.waiting)
         };
         self.ended.cancel();
-        let error = detail(response_lost(leader, CallKind::Write, why));
+        let error = detail(response_lost(leader, Effect::Once, why));
         for outcome in waiting.into_values() {
             let _ = outcome.send(Err(error.clone()));
         }

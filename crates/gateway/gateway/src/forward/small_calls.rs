@@ -16,8 +16,9 @@ use tonic::Response;
 
 use super::connection_pool::Lane;
 use super::multiplexer::{MultiplexedCall, Multiplexer};
-use super::{CallKind, Forwarding, PooledClient, await_response, missing_result};
+use super::{Forwarding, PooledClient, await_response, missing_result};
 use crate::grpc_client;
+use crate::leader_calls::Effect;
 
 impl Forwarding {
     /// Calls `AppendBatches`.
@@ -28,14 +29,14 @@ impl Forwarding {
         deadline: Instant,
     ) -> Result<AppendBatchesResponse, BrokerError> {
         match self.multiplex(leader, request, Call::AppendBatches) {
-            Ok(call) => match await_outcome(leader, CallKind::Write, deadline, call).await? {
+            Ok(call) => match await_outcome(leader, Effect::Once, deadline, call).await? {
                 Outcome::AppendBatches(response) => Ok(response),
                 _ => Err(missing_result()),
             },
             Err(request) => {
                 let PooledClient { mut client, slot: _slot } = self.cluster(leader)?;
                 let call = Box::pin(client.append_batches(self.request(request)));
-                await_response(leader, CallKind::Write, deadline, call).await
+                await_response(leader, Effect::Once, deadline, call).await
             }
         }
     }
@@ -51,20 +52,15 @@ impl Forwarding {
         let sent =
             if lane == Lane::Prompt { self.multiplex(leader, request, Call::ReadKey) } else { Err(request) };
         match sent {
-            Ok(call) => match await_outcome(leader, CallKind::Read, deadline, call).await? {
+            Ok(call) => match await_outcome(leader, Effect::Read, deadline, call).await? {
                 Outcome::ReadKey(response) => Ok(response),
                 _ => Err(missing_result()),
             },
             Err(request) => {
                 let (channel, _slot) = self.shared.pool.metered(&leader.address, lane)?;
                 let mut client = grpc_client!(ClusterServiceClient, channel);
-                await_response(
-                    leader,
-                    CallKind::Read,
-                    deadline,
-                    Box::pin(client.read_key(self.request(request))),
-                )
-                .await
+                await_response(leader, Effect::Read, deadline, Box::pin(client.read_key(self.request(request))))
+                    .await
             }
         }
     }
@@ -93,9 +89,9 @@ impl Forwarding {
 
 async fn await_outcome(
     leader: &LeaderHint,
-    kind: CallKind,
+    effect: Effect,
     deadline: Instant,
     call: MultiplexedCall,
 ) -> Result<Outcome, BrokerError> {
-    await_response(leader, kind, deadline, async { call.outcome().await.map(Response::new) }).await
+    await_response(leader, effect, deadline, async { call.outcome().await.map(Response::new) }).await
 }

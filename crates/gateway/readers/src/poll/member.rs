@@ -1,6 +1,5 @@
 //! The calls of a polling member to its coordinator. Each can be repeated, so they ride out an election.
 
-use std::future::pending;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -10,13 +9,13 @@ use highwater_consumer_groups::GroupName;
 use highwater_proto::v1;
 use highwater_types::limits::CLOCK_TOLERANCE_MS;
 use highwater_types::{ErrorCode, TimestampMs};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::token::Token;
 use crate::ReadSession;
-use crate::read::{ELECTION_PATIENCE, epoch_or_0, may_pass};
+use crate::read::{epoch_or_0, may_pass};
 use highwater_gateway::convert::broker_error::from_detail;
-use highwater_gateway::forward::{CallKind, missing_result, timed_out};
+use highwater_gateway::forward::missing_result;
 use highwater_gateway::to;
 
 /// The coordinator waits this much longer than the lease, because it counts from a heartbeat before the response.
@@ -33,7 +32,6 @@ const TAKEOVERS_MAX: u32 = 3;
 pub(super) struct Member<'a> {
     pub(super) session: &'a ReadSession,
     pub(super) token: &'a Token,
-    group: GroupName,
 }
 
 /// Why a member must not go on reading.
@@ -61,7 +59,8 @@ impl Interruption {
 
 impl<'a> Member<'a> {
     pub(super) fn new(session: &'a ReadSession, token: &'a Token) -> Result<Self, BrokerError> {
-        Ok(Self { session, token, group: GroupName::new(&token.group)? })
+        GroupName::new(&token.group)?;
+        Ok(Self { session, token })
     }
 
     /// A process that has just started takes its instance id from whoever has it. One whose lease has expired takes it
@@ -270,24 +269,17 @@ impl<'a> Member<'a> {
         request: R,
         call: for<'s> fn(&'s ReadSession, R) -> BoxFuture<'s, Result<T, BrokerError>>,
     ) -> BoxFuture<'_, Result<T, BrokerError>> {
-        let (session, group) = (self.session, &self.group);
+        let session = self.session;
         Box::pin(async move {
-            let (mut backoff, mut gives_up_at) = (session.read_backoff(), None);
+            let mut patience = session.leader_calls().patience();
             loop {
-                let outcome = tokio::select! {
-                    biased;
-                    outcome = call(session, request.clone()) => outcome,
-                    error = coordinator_replaced(session, group) => Err(error),
-                };
-                let error = match outcome {
-                    Err(error) if ends_soon(&error) && session.rights().check_login().is_ok() => error,
+                match call(session, request.clone()).await {
+                    Err(error)
+                        if ends_soon(&error)
+                            && session.rights().check_login().is_ok()
+                            && patience.pause().await => {}
                     outcome => return outcome,
-                };
-                let now = Instant::now();
-                if now >= *gives_up_at.get_or_insert(now + ELECTION_PATIENCE) {
-                    return Err(error);
                 }
-                sleep(backoff.next_wait()).await;
             }
         })
     }
@@ -324,14 +316,4 @@ fn replaced_by(v1::GroupMember { instance_id, client_host, .. }: &v1::GroupMembe
 /// A full group or a full disk needs an operator.
 fn ends_soon(error: &BrokerError) -> bool {
     may_pass(error) && !matches!(error.code, ErrorCode::Throttled | ErrorCode::NoSpace)
-}
-
-/// Completes when the other node that coordinates the group now has a successor. If it is paused, it never answers.
-async fn coordinator_replaced(session: &ReadSession, group: &GroupName) -> BrokerError {
-    let groups = session.broker.groups();
-    let Ok(Some(before)) = groups.coordinator_elsewhere(group).await else { return pending().await };
-    // The node's views of who leads can differ for a moment, so a healthy coordinator gets time to answer.
-    sleep(WATCH_PAUSE).await;
-    groups.coordinator_changed(group, before.node).await;
-    timed_out(&before, CallKind::Write)
 }

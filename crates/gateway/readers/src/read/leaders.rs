@@ -2,28 +2,23 @@
 //!
 //! The callers have checked the right to read the topics.
 
-use std::time::Duration;
-
 use futures_util::future::{BoxFuture, join_all};
 use highwater_broker::{BrokerError, LeaderHint, StartAt};
 use highwater_consumer_groups::TopicPartitions;
 use highwater_proto::v1;
 use highwater_proto::v1::offset_result::Result as Lookup;
 use highwater_types::{ErrorCode, PartitionIndex, TopicId, limits};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use super::{ELECTION_PATIENCE, Topic};
+use super::Topic;
 use crate::ReadSession;
 use crate::start_offset::{QUERIES_PER_PARTITION_MAX, queries};
 use highwater_gateway::calls::list_offsets::list_offsets;
 use highwater_gateway::convert;
 use highwater_gateway::convert::broker_error::from_detail;
-use highwater_gateway::forward::{
-    CallKind, Forwarding, LeaderPart, missing_result, split_by_leader, timed_out,
-};
-
-/// Time until the first look at whether a silent node still leads, and between later ones.
-const LEADER_CHECKS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(500));
+use highwater_gateway::forward::missing_result;
+use highwater_gateway::leader_calls::Effect;
+use highwater_gateway::leader_calls::Place;
 
 /// The answers to the queries for one partition.
 type Bounds = Result<Vec<v1::OffsetResult>, BrokerError>;
@@ -44,7 +39,7 @@ impl ReadSession {
             _ => {}
         }
         // Without a quorum, no topic can have been created.
-        let _ = timeout(ELECTION_PATIENCE, cluster.refresh()).await;
+        let _ = timeout(limits::ELECTION_PATIENCE, cluster.refresh()).await;
         cluster.partitions_of(name)
     }
 
@@ -62,36 +57,26 @@ impl ReadSession {
     /// Takes the same number of queries for each partition, from 1 to [`QUERIES_PER_PARTITION_MAX`].
     pub(super) async fn look_up(&self, topic: &Topic, queries: &[Vec<v1::OffsetQuery>]) -> Vec<Bounds> {
         let partitions: Vec<u32> = queries.iter().map(|of_partition| of_partition[0].partition).collect();
-        let parts = split_by_leader(partitions.iter().map(|partition| self.leader_to_read(topic, *partition)));
-        let (mut places, mut calls) = (Vec::new(), Vec::new());
-        for LeaderPart { leader, indexes } in parts {
-            for chunk in indexes.chunks(limits::PARTITIONS_PER_REQUEST_MAX / QUERIES_PER_PARTITION_MAX) {
-                let asked = chunk.iter().flat_map(|index| queries[*index].iter().copied()).collect();
-                calls.push(self.look_up_at(leader.clone(), topic, asked, chunk.len()));
-                places.extend_from_slice(chunk);
-            }
-        }
-        let answers = join_all(calls).await;
-        let mut all = vec![Err(missing_result()); partitions.len()];
-        for (place, bounds) in places.into_iter().zip(answers.into_iter().flatten()) {
-            all[place] = bounds.map_err(|error| self.read_error(topic, partitions[place], error));
-        }
-        all
+        let chunks = queries.chunks(limits::PARTITIONS_PER_REQUEST_MAX / QUERIES_PER_PARTITION_MAX);
+        let answers =
+            join_all(chunks.map(|chunk| self.look_up_at_once(topic, chunk.concat(), chunk.len()))).await;
+        let answers = partitions.into_iter().zip(answers.into_iter().flatten());
+        answers
+            .map(|(partition, bounds)| bounds.map_err(|error| self.read_error(topic, partition, error)))
+            .collect()
     }
 
-    fn look_up_at<'a>(
+    fn look_up_at_once<'a>(
         &'a self,
-        leader: Option<LeaderHint>,
         topic: &'a Topic,
         queries: Vec<v1::OffsetQuery>,
         partitions: usize,
     ) -> BoxFuture<'a, Vec<Bounds>> {
-        let first = queries[0].partition;
         let request = v1::ListOffsetsRequest { topic: topic.name.clone(), topic_id: topic.id.clone(), queries };
         let asked = request.queries.len();
         let call = list_offsets(&self.broker, &self.forwarding, self.origin(), request);
         Box::pin(async move {
-            match self.while_leading(leader.as_ref(), topic, first, call).await {
+            match call.await {
                 Ok(listed) if listed.results.len() == asked => {
                     listed.results.chunks(asked / partitions).map(without_error).collect()
                 }
@@ -102,30 +87,20 @@ impl ReadSession {
 
     /// Returns `None` for this node, and if no leader is known.
     pub(super) fn leader_to_read(&self, topic: &Topic, partition: u32) -> Option<LeaderHint> {
-        Forwarding::target(&self.broker, self.origin(), &topic.name, partition)
+        self.leader_calls().partition_leader(&topic.name, partition)
     }
 
-    /// Waits for a call as long as its node is reachable and leads the partition.
+    /// Waits for a read as long as its node is reachable and leads the partition.
     pub(super) async fn while_leading<T>(
         &self,
         leader: Option<&LeaderHint>,
         topic: &Topic,
         partition: u32,
-        mut call: BoxFuture<'_, Result<T, BrokerError>>,
+        call: BoxFuture<'_, Result<T, BrokerError>>,
     ) -> Result<T, BrokerError> {
-        let Some(leader) = leader else { return call.await };
-        let mut pause = LEADER_CHECKS.0;
-        loop {
-            tokio::select! {
-                biased;
-                outcome = &mut call => return outcome,
-                () = sleep(pause) => pause = LEADER_CHECKS.1,
-            }
-            let still_leads = self.leader_to_read(topic, partition).as_ref() == Some(leader);
-            if !still_leads || !self.broker.cluster().is_reachable(leader.node) {
-                return Err(timed_out(leader, CallKind::Read));
-            }
-        }
+        self.leader_calls()
+            .while_leading(Place::Partition(&topic.name, partition), leader, Effect::Read, call)
+            .await
     }
 
     /// Names the partition in an error. If only its leader does not know it, one of the two nodes will catch up.

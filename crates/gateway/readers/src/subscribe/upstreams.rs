@@ -23,8 +23,9 @@ use tonic::{Status, Streaming};
 
 use highwater_gateway::convert::broker_error::detail;
 use highwater_gateway::forward::{
-    CallKind, CallSlot, Forwarding, PooledClient, await_response, call_error, deadline_after,
+    CallSlot, Forwarding, PooledClient, await_response, call_error, deadline_after,
 };
+use highwater_gateway::leader_calls::Effect;
 
 /// Timeout for a leader to report the start offsets of its partitions.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -176,7 +177,7 @@ impl Upstream {
 
     fn end_error(&self, status: Option<Status>) -> BrokerError {
         match status {
-            Some(status) => call_error(&self.leader, CallKind::Read, &status),
+            Some(status) => call_error(&self.leader, Effect::Read, &status),
             None => {
                 let LeaderHint { node, address } = &self.leader;
                 let message = format!("the leader, node {node} at {address}, ended the subscription");
@@ -244,7 +245,7 @@ async fn open(
     // Ignore the result, because a new channel always has room.
     let _ = requests.try_send(v1::SubscribeRequest { message: Some(RequestMessage::Start(start)) });
     let call = client.subscribe(forwarding.request(ReceiverStream::new(receiver)));
-    let pushes = await_response(leader, CallKind::Read, deadline_after(START_TIMEOUT), call).await?;
+    let pushes = await_response(leader, Effect::Read, deadline_after(START_TIMEOUT), call).await?;
     Ok((requests, pushes, slot))
 }
 

@@ -3,7 +3,6 @@
 use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::start_position::Position;
-use highwater_server::NodeConfig;
 use prost::Message as _;
 use tokio::time::{Duration, sleep};
 

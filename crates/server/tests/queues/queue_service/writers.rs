@@ -8,7 +8,6 @@ use highwater_proto::v1;
 use highwater_server::NodeConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tonic::Code;
 
 use crate::amqp::failover::cluster;
 use crate::support::amqp_client::{AmqpClient, with_amqp};

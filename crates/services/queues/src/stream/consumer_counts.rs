@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use highwater_broker::{BrokerError, LeaderHint, QueueOnTopic};
-use highwater_gateway::forward::{CallKind, PooledClient, await_response, deadline_after};
+use highwater_gateway::forward::{PooledClient, await_response, deadline_after};
+use highwater_gateway::leader_calls::Effect;
 use highwater_proto::internal::v1::CountStreamConsumersRequest;
 use parking_lot::Mutex;
 
@@ -78,7 +79,7 @@ impl QueueEngine {
     ) -> Result<Vec<u32>, BrokerError> {
         let PooledClient { mut client, slot: _slot } = self.0.forwarding.share_groups(&node, Duration::ZERO)?;
         let call = client.count_stream_consumers(self.0.forwarding.request(request));
-        Ok(await_response(&node, CallKind::Read, deadline_after(TIMEOUT), call).await?.consumers)
+        Ok(await_response(&node, Effect::Read, deadline_after(TIMEOUT), call).await?.consumers)
     }
 }
 

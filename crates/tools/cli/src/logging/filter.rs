@@ -12,9 +12,7 @@ pub(super) fn full_filter(filter: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tracing::Level;
     use tracing_subscriber::EnvFilter;
-    use tracing_subscriber::filter::Targets;
 
     use super::*;
 

@@ -21,7 +21,8 @@ use highwater_types::{ErrorCode, limits};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Fetcher, LeaderPart, convert, failed, forward, missing_result, serve_locally, trim};
-use crate::forward::{CallKind, merge, timed_out};
+use crate::forward::{merge, timed_out};
+use crate::leader_calls::Effect;
 
 /// Grace period for the leaders' last responses after the client's maximum wait has elapsed.
 const LAST_ANSWER_GRACE: Duration = Duration::from_millis(250);
@@ -120,7 +121,7 @@ impl MultiLeaderFetch<'_> {
     /// Returns the result for a leader that did not respond in time: an error for each of its partitions.
     fn late(&self, part: &LeaderPart) -> LeaderResult {
         let error = match &part.leader {
-            Some(leader) => timed_out(leader, CallKind::Read),
+            Some(leader) => timed_out(leader, Effect::Read),
             None => {
                 let message = "this node leads the partition and could not read it in time";
                 BrokerError::new(ErrorCode::Unavailable, message)

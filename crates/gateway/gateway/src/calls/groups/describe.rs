@@ -1,7 +1,6 @@
 //! `DescribeGroup`: the members, partitions, offsets and lag of a group.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, GroupDescription};
@@ -9,10 +8,11 @@ use highwater_consumer_groups::{Group, Member, MemberId, MemberState};
 use highwater_proto::v1;
 use highwater_types::{Gather as _, PartitionId};
 
-use super::{Client, convert, lag};
+use super::{Client, GroupCall, convert, lag};
 use crate::Session;
 use crate::calls::authorize::Authorize as _;
-use crate::forward::{CallKind, Origin};
+use crate::forward::Origin;
+use crate::leader_calls::Effect;
 
 impl Session {
     /// Describes a group, without the topics that the sender may not see.
@@ -22,14 +22,14 @@ impl Session {
     ) -> BoxFuture<'_, Result<v1::DescribeGroupResponse, BrokerError>> {
         Box::pin(async move {
             request.authorize(self)?;
-            let group = convert::group(&request.group)?;
+            let group = &convert::group(&request.group)?;
             let with_lag = request.include_lag && self.origin == Origin::Client;
-            let mut described = if let Some(coordinator) = self.remote_coordinator(&group).await? {
-                let call = |mut client: Client, request| async move { client.describe_group(request).await };
-                self.forward_to_coordinator(&coordinator, CallKind::Read, Duration::ZERO, request, call).await?
-            } else {
-                self.with_stalls(self.render(&self.broker.groups().describe(group).await?))
+            let here = || async move {
+                Ok(self.with_stalls(self.render(&self.broker.groups().describe(group.clone()).await?)))
             };
+            let there = |mut client: Client, request| async move { client.describe_group(request).await };
+            let (mut described, _) =
+                self.coordinate(GroupCall::new(group, Effect::Read, &request), here, there).await?;
             self.remove_hidden_topics(&mut described);
             if with_lag {
                 let bounds = self.bounds(&described.partitions).await;

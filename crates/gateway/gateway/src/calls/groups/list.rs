@@ -11,7 +11,8 @@ use super::{Client, convert};
 use crate::Session;
 use crate::convert::broker_error::detail;
 use crate::convert::bytes_or;
-use crate::forward::{CallKind, Origin};
+use crate::forward::{Origin, timed_out};
+use crate::leader_calls::Effect;
 
 impl Session {
     /// Returns a page of groups. Clients get the groups of the whole cluster. Other nodes get only the groups
@@ -20,40 +21,50 @@ impl Session {
         Box::pin(async move {
             let limit =
                 bytes_or(request.page_size, limits::GROUPS_PER_PAGE_MAX).min(limits::GROUPS_PER_PAGE_MAX);
-            let mut here = self.list_local(&request, limit).await;
-            let mut errors = std::mem::take(&mut here.errors);
-            let mut pages = vec![here];
-            if self.origin == Origin::Client {
-                let others = self.broker.groups().coordinators_elsewhere().await.unwrap_or_else(|error| {
-                    errors.push(detail(error));
-                    Vec::new()
-                });
-                let asked = others.iter().map(|other| self.list_remote(other, request.clone(), limit));
-                for page in join_all(asked).await {
-                    match page {
-                        Ok(mut page) => {
-                            errors.append(&mut page.errors);
-                            pages.push(page);
-                        }
-                        Err(error) => errors.push(detail(error)),
-                    }
-                }
-                let missing = self.broker.groups().leaderless_shards();
-                if missing > 0 {
-                    let message = format!(
-                        "{missing} partitions of the topic __groups have no coordinator now; their groups \
-                             are missing, try again"
-                    );
-                    errors.push(detail(BrokerError::new(ErrorCode::LeaderNotAvailable, message)));
+            let mut patience = self.leader_calls().patience();
+            loop {
+                let page = self.list_once(&request, limit).await;
+                if page.errors.is_empty() || !self.broker.groups().can_elect_all() || !patience.pause().await {
+                    return page;
                 }
             }
-            let is_last = pages.iter().all(|page| page.next_page_token.is_empty());
-            let mut groups: Vec<v1::GroupSummary> = pages.into_iter().flat_map(|page| page.groups).collect();
-            groups.sort_by(|a, b| a.group.cmp(&b.group));
-            // While a group moves to a new coordinator, both the old and the new coordinator might list it.
-            groups.dedup_by(|a, b| a.group == b.group);
-            page(groups, limit, is_last, errors)
         })
+    }
+
+    async fn list_once(&self, request: &v1::ListGroupsRequest, limit: usize) -> v1::ListGroupsResponse {
+        let mut here = self.list_local(request, limit).await;
+        let mut errors = std::mem::take(&mut here.errors);
+        let mut pages = vec![here];
+        if self.origin == Origin::Client {
+            let others = self.broker.groups().coordinators_elsewhere().await.unwrap_or_else(|error| {
+                errors.push(detail(error));
+                Vec::new()
+            });
+            let asked = others.iter().map(|other| self.list_remote(other, request.clone(), limit));
+            for page in join_all(asked).await {
+                match page {
+                    Ok(mut page) => {
+                        errors.append(&mut page.errors);
+                        pages.push(page);
+                    }
+                    Err(error) => errors.push(detail(error)),
+                }
+            }
+            let missing = self.broker.groups().leaderless_shards();
+            if missing > 0 {
+                let message = format!(
+                    "{missing} partitions of the topic __groups have no coordinator now; their groups \
+                             are missing, try again"
+                );
+                errors.push(detail(BrokerError::new(ErrorCode::LeaderNotAvailable, message)));
+            }
+        }
+        let is_last = pages.iter().all(|page| page.next_page_token.is_empty());
+        let mut groups: Vec<v1::GroupSummary> = pages.into_iter().flat_map(|page| page.groups).collect();
+        groups.sort_by(|a, b| a.group.cmp(&b.group));
+        // While a group moves to a new coordinator, both the old and the new coordinator might list it.
+        groups.dedup_by(|a, b| a.group == b.group);
+        page(groups, limit, is_last, errors)
     }
 
     async fn list_local(&self, request: &v1::ListGroupsRequest, limit: usize) -> v1::ListGroupsResponse {
@@ -94,9 +105,11 @@ impl Session {
         let mut groups = Vec::new();
         loop {
             let call = |mut client: Client, request| async move { client.list_groups(request).await };
-            let mut page = self
-                .forward_to_coordinator(other, CallKind::Read, Duration::ZERO, request.clone(), call)
-                .await?;
+            let mut page = tokio::select! {
+            biased;
+            page = self.forward_to_coordinator(other, Effect::Read, Duration::ZERO, request.clone(), call) => page?,
+            () = self.leader_calls().until_unreachable(other.node) => return Err(timed_out(other, Effect::Read)),
+            };
             page.groups.retain(|listed| self.rights.lists_group(&listed.group));
             groups.append(&mut page.groups);
             if groups.len() >= limit || page.next_page_token.is_empty() {

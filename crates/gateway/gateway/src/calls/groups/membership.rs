@@ -7,16 +7,16 @@ use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, Heartbeat};
 use highwater_consumer_groups::classic::{ClassicLeave, LeavingMember};
 use highwater_consumer_groups::{
-    Epoch, HeartbeatRequest, InstanceId, JoinRequest, Leave, LeaveRequest, Revision,
+    Epoch, GroupName, HeartbeatRequest, InstanceId, JoinRequest, Leave, LeaveRequest, MemberId, Revision,
 };
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
 use highwater_types::dynamic_settings::CONSUMER_SESSION_TIMEOUT;
 
-use super::{Client, convert};
+use super::{Client, GroupCall, convert};
 use crate::calls::authorize::Authorize as _;
 use crate::convert::broker_error::hint;
-use crate::forward::CallKind;
+use crate::leader_calls::Effect;
 use crate::{Session, to};
 
 /// A member that crashes blocks its partitions for this long.
@@ -34,18 +34,20 @@ impl Session {
             if request.client_host.is_empty() {
                 request.client_host = host.map(|host| host.ip().to_string()).unwrap_or_default();
             }
-            let join = join_request(request.clone())?;
-            if let Some(coordinator) = self.remote_coordinator_or_create(&join.group).await? {
-                let call = |mut client: Client, request| async move { client.join_group(request).await };
-                let joined = self
-                    .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
-                    .await?;
-                let membership = joined.membership.map(|membership| self.without_hidden_names(membership));
-                return Ok(v1::JoinGroupResponse { membership, coordinator: Some(hint(coordinator)) });
-            }
-            let joined = self.broker.groups().join(join).await.map_err(retriable_if_full)?;
-            let membership = Some(self.without_hidden_names(convert::membership(&self.broker, &joined)));
-            Ok(v1::JoinGroupResponse { membership, coordinator: None })
+            let join = &join_request(request.clone())?;
+            self.ensure_shards().await?;
+            let here = || async move {
+                let joined = self.broker.groups().join(join.clone()).await.map_err(retriable_if_full)?;
+                Ok(v1::JoinGroupResponse {
+                    membership: Some(convert::membership(&self.broker, &joined)),
+                    coordinator: None,
+                })
+            };
+            let there = |mut client: Client, request| async move { client.join_group(request).await };
+            let (joined, coordinator) =
+                self.coordinate(GroupCall::new(&join.group, Effect::Idempotent, &request), here, there).await?;
+            let membership = joined.membership.map(|membership| self.without_hidden_names(membership));
+            Ok(v1::JoinGroupResponse { membership, coordinator: coordinator.map(hint) })
         })
     }
 
@@ -57,19 +59,24 @@ impl Session {
         Box::pin(async move {
             request.authorize(self)?;
             let wait_max = Duration::from_millis(u64::from(request.max_wait_ms));
-            let heartbeat = heartbeat_request(request.clone())?;
-            if let Some(coordinator) = self.remote_coordinator(&heartbeat.group).await? {
-                let wait =
-                    wait_max.min(self.broker.groups().duration(&heartbeat.group, CONSUMER_SESSION_TIMEOUT));
-                let call = |mut client: Client, request| async move { client.heartbeat(request).await };
-                let heard =
-                    self.forward_to_coordinator(&coordinator, CallKind::Write, wait, request, call).await?;
-                let membership = heard.membership.map(|membership| self.without_hidden_names(membership));
-                return Ok(v1::HeartbeatResponse { membership, coordinator: Some(hint(coordinator)) });
-            }
-            let heard = self.broker.groups().heartbeat(Heartbeat { heartbeat, wait_max }).await?;
-            let membership = Some(self.without_hidden_names(convert::membership(&self.broker, &heard)));
-            Ok(v1::HeartbeatResponse { membership, coordinator: None })
+            let heartbeat = &heartbeat_request(request.clone())?;
+            let here = || async move {
+                let heard = self
+                    .broker
+                    .groups()
+                    .heartbeat(Heartbeat { heartbeat: heartbeat.clone(), wait_max })
+                    .await?;
+                Ok(v1::HeartbeatResponse {
+                    membership: Some(convert::membership(&self.broker, &heard)),
+                    coordinator: None,
+                })
+            };
+            let there = |mut client: Client, request| async move { client.heartbeat(request).await };
+            let wait = wait_max.min(self.broker.groups().duration(&heartbeat.group, CONSUMER_SESSION_TIMEOUT));
+            let call = GroupCall { wait, ..GroupCall::new(&heartbeat.group, Effect::Idempotent, &request) };
+            let (heard, coordinator) = self.coordinate(call, here, there).await?;
+            let membership = heard.membership.map(|membership| self.without_hidden_names(membership));
+            Ok(v1::HeartbeatResponse { membership, coordinator: coordinator.map(hint) })
         })
     }
 
@@ -93,15 +100,15 @@ impl Session {
             request.authorize(self)?;
             let leave = if request.for_a_while { Leave::ForAWhile } else { Leave::ForGood };
             let group = convert::group(&request.group)?;
-            let leave = LeaveRequest { group, member: convert::member(&request.member_id)?, leave };
-            if let Some(coordinator) = self.remote_coordinator(&leave.group).await? {
-                let call = |mut client: Client, request| async move { client.leave_group(request).await };
-                return self
-                    .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
-                    .await;
-            }
-            self.broker.groups().leave(leave).await?;
-            Ok(v1::LeaveGroupResponse {})
+            let leave = &LeaveRequest { group, member: convert::member(&request.member_id)?, leave };
+            let here = || async move {
+                self.broker.groups().leave(leave.clone()).await.map(|()| v1::LeaveGroupResponse {})
+            };
+            let there = |mut client: Client, request| async move { client.leave_group(request).await };
+            Ok(self
+                .coordinate(GroupCall::new(&leave.group, Effect::Idempotent, &request), here, there)
+                .await?
+                .0)
         })
     }
 
@@ -116,13 +123,19 @@ impl Session {
             let (group, member) = (convert::group(&request.group)?, convert::member(&request.member)?);
             self.rights
                 .log_change(&format_args!("remove member {:?} of group {:?}", request.member, request.group));
-            if let Some(coordinator) = self.remote_coordinator(&group).await? {
-                let call =
-                    |mut client: Client, request| async move { client.remove_group_member(request).await };
-                return self
-                    .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
-                    .await;
-            }
+            let here = || self.remove_member_here(&group, member.clone(), &request);
+            let there = |mut client: Client, request| async move { client.remove_group_member(request).await };
+            Ok(self.coordinate(GroupCall::new(&group, Effect::Once, &request), here, there).await?.0)
+        })
+    }
+
+    fn remove_member_here<'a>(
+        &'a self,
+        group: &'a GroupName,
+        member: MemberId,
+        request: &'a v1::RemoveGroupMemberRequest,
+    ) -> BoxFuture<'a, Result<v1::RemoveGroupMemberResponse, BrokerError>> {
+        Box::pin(async move {
             // Kafka's request to leave also serves for members of the newer protocol.
             for leaving in [
                 LeavingMember::Member(member, None),

@@ -14,13 +14,14 @@ use highwater_proto::v1::offset_result;
 use highwater_types::{ErrorCode, Gather as _, PartitionIndex};
 use tokio::time::timeout;
 
-use super::{Client, convert};
+use super::{Client, GroupCall, convert};
 use crate::Session;
 use crate::calls::authorize::Authorize as _;
 use crate::calls::list_offsets::list_offsets;
 use crate::convert::broker_error::detail;
 use crate::convert::{check_partition_count, offset, partition_ref, producer, read_epoch, write_epoch};
-use crate::forward::{CallKind, Origin};
+use crate::forward::Origin;
+use crate::leader_calls::Effect;
 
 /// Timeout for the partition leaders to look up offsets.
 pub(super) const LEADERS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -35,12 +36,25 @@ impl Session {
             request.authorize(self)?;
             let group = convert::group(&request.group)?;
             check_partition_count(request.offsets.len())?;
-            if let Some(coordinator) = self.remote_coordinator_or_create(&group).await? {
-                let call = |mut client: Client, request| async move { client.commit_offsets(request).await };
-                return self
-                    .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
-                    .await;
-            }
+            self.ensure_shards().await?;
+            let here = || self.commit_here(group.clone(), request.clone());
+            let there = |mut client: Client, request| async move { client.commit_offsets(request).await };
+            // A rewind that arrives late would undo later commits.
+            let effect = if request.offsets.iter().any(|commit| commit.may_rewind) {
+                Effect::Once
+            } else {
+                Effect::Idempotent
+            };
+            Ok(self.coordinate(GroupCall::new(&group, effect, &request), here, there).await?.0)
+        })
+    }
+
+    fn commit_here(
+        &self,
+        group: GroupName,
+        request: v1::CommitOffsetsRequest,
+    ) -> BoxFuture<'_, Result<v1::CommitOffsetsResponse, BrokerError>> {
+        Box::pin(async move {
             let committer = match request.member_id.as_str() {
                 "" => Committer::Outsider,
                 id => Committer::Member { member: convert::member(id)?, epoch: Epoch(request.member_epoch) },
@@ -73,12 +87,10 @@ impl Session {
             let group = convert::group(&request.group)?;
             // The broker also returns all offsets if the request names topics, but no partition.
             let is_for_all = request.topics.iter().all(|topic| topic.partitions.is_empty());
-            let mut fetched = if let Some(coordinator) = self.remote_coordinator(&group).await? {
-                let call = |mut client: Client, request| async move { client.fetch_offsets(request).await };
-                self.forward_to_coordinator(&coordinator, CallKind::Read, Duration::ZERO, request, call).await?
-            } else {
-                self.fetch_local_offsets(group, request.topics).await?
-            };
+            let here = || self.fetch_local_offsets(group.clone(), request.topics.clone());
+            let there = |mut client: Client, request| async move { client.fetch_offsets(request).await };
+            let (mut fetched, _) =
+                self.coordinate(GroupCall::new(&group, Effect::Read, &request), here, there).await?;
             fetched.offsets.retain(|offset| !is_for_all || self.rights.lists_topic(&offset.topic));
             Ok(fetched)
         })
@@ -140,12 +152,17 @@ impl Session {
         group: GroupName,
         request: v1::ResetOffsetsRequest,
     ) -> Result<v1::ResetOffsetsResponse, BrokerError> {
-        if let Some(coordinator) = self.remote_coordinator_or_create(&group).await? {
-            let call = |mut client: Client, request| async move { client.reset_offsets(request).await };
-            return self
-                .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
-                .await;
-        }
+        self.ensure_shards().await?;
+        let here = || self.set_offsets_here(group.clone(), request.clone());
+        let there = |mut client: Client, request| async move { client.reset_offsets(request).await };
+        Ok(self.coordinate(GroupCall::new(&group, Effect::Once, &request), here, there).await?.0)
+    }
+
+    async fn set_offsets_here(
+        &self,
+        group: GroupName,
+        request: v1::ResetOffsetsRequest,
+    ) -> Result<v1::ResetOffsetsResponse, BrokerError> {
         let resets = request.offsets.into_iter().map(|reset| {
             let partition = partition_ref(reset.topic, &reset.topic_id, reset.partition)?;
             Ok((partition, offset(reset.offset)?))
@@ -199,12 +216,19 @@ impl Session {
         Box::pin(async move {
             request.authorize(self)?;
             let group = convert::group(&request.group)?;
-            if let Some(coordinator) = self.remote_coordinator(&group).await? {
-                let call = |mut client: Client, request| async move { client.delete_offsets(request).await };
-                return self
-                    .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
-                    .await;
-            }
+            let here = || self.delete_offsets_here(group.clone(), request.clone());
+            let there = |mut client: Client, request| async move { client.delete_offsets(request).await };
+            // A group goes with its last offset, and a second call would not find it.
+            Ok(self.coordinate(GroupCall::new(&group, Effect::Once, &request), here, there).await?.0)
+        })
+    }
+
+    fn delete_offsets_here(
+        &self,
+        group: GroupName,
+        request: v1::DeleteOffsetsRequest,
+    ) -> BoxFuture<'_, Result<v1::DeleteOffsetsResponse, BrokerError>> {
+        Box::pin(async move {
             let partitions = convert::partitions(request.topics)?;
             check_partition_count(partitions.len())?;
             let named: Vec<_> = partitions.iter().map(named).collect();

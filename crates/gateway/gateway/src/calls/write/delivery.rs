@@ -7,20 +7,20 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use highwater_broker::{BrokerError, BytesPermit, LeaderHint, WriteTarget};
 use highwater_proto::internal::v1::{AppendBatchesRequest, PartitionBatch};
-use highwater_types::limits::BATCH_BYTES_MAX;
-use highwater_types::{ErrorCode, Offset, PartitionIndex};
+use highwater_types::limits::{BATCH_BYTES_MAX, ELECTION_PATIENCE_LONG};
+use highwater_types::{ErrorCode, Offset};
 use tokio::time::{Instant, sleep};
 
 use super::append_batches::{append_at, append_here};
 use super::is_unknown_topic;
 use crate::Session;
-use crate::forward::{CallKind, missing_result, response_lost, split_by_leader};
+use crate::forward::{Origin, missing_result, split_by_leader};
+use crate::leader_calls::Effect;
+use crate::leader_calls::{LeaderCalls, Place, after};
 
-/// Outlasts an election. After that, this node may be the one that is cut off, and the client should try another.
-const RETRY_TIME: Duration = Duration::from_secs(8);
 /// A transfer of leadership takes a few milliseconds.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
-/// Longest time between two looks for a new leader. Most calls are answered before the first.
+/// A new leader is not kept waiting for longer.
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// The batches that are sent again after a passing failure.
@@ -56,7 +56,7 @@ impl Delivery<'_> {
         mut batches: Vec<PartitionBatch>,
     ) -> (BTreeMap<u32, Offset>, Option<BrokerError>) {
         let (mut offsets, mut errors) = (BTreeMap::new(), BTreeMap::<u32, BrokerError>::new());
-        let (until, mut pause) = (Instant::now() + RETRY_TIME, PAUSE_MIN);
+        let (until, mut pause) = (Instant::now() + ELECTION_PATIENCE_LONG, PAUSE_MIN);
         loop {
             let parts = self.split(&std::mem::take(&mut batches));
             let sent: Vec<_> = parts.into_iter().map(|part| self.send(part)).collect();
@@ -90,10 +90,7 @@ impl Delivery<'_> {
             error.code = ErrorCode::LeaderNotAvailable;
             error.message = "the partition's node has not heard of it yet; try again".to_owned();
         }
-        match earlier {
-            Some(unknown) if unknown.code == ErrorCode::Timeout && error.code.is_retriable() => unknown,
-            _ => error,
-        }
+        after(earlier, error)
     }
 
     fn is_unheard_of(&self, error: &BrokerError) -> bool {
@@ -128,34 +125,27 @@ impl Delivery<'_> {
         parts
     }
 
+    fn leader_calls(&self) -> LeaderCalls<'_> {
+        LeaderCalls::new(&self.session.broker, Origin::ThisNode)
+    }
+
     fn leader_of(&self, batch: &PartitionBatch) -> Option<LeaderHint> {
-        self.session.broker.partitions().leader_elsewhere(self.target.name(), PartitionIndex(batch.partition))
+        self.leader_calls().partition_leader(self.target.name(), batch.partition)
     }
 
     async fn send(&self, part: Part) -> Vec<(PartitionBatch, Result<Offset, BrokerError>)> {
         let request = AppendBatchesRequest { batches: part.batches.clone(), ..self.envelope.clone() };
         let outcomes = match &part.leader {
             None => append_here(&self.session.broker, request, self.memory).await,
-            Some(leader) => tokio::select! {
-                biased;
-                outcomes = append_at(&self.session.forwarding, leader, request) => outcomes,
-                () = self.until_replaced(leader, &part.batches), if self.retry == Retry::AlsoUnknown => {
-                    Err(response_lost(leader, CallKind::Write, "it no longer leads"))
-                }
-            },
+            Some(leader) => {
+                let place = Place::Partition(self.target.name(), part.batches[0].partition);
+                let effect = if self.retry == Retry::AlsoUnknown { Effect::Idempotent } else { Effect::Once };
+                let call = append_at(&self.session.forwarding, leader, request);
+                self.leader_calls().while_leading(place, Some(leader), effect, call).await
+            }
         };
         let mut outcomes = outcomes.unwrap_or_else(|error| vec![Err(error); part.batches.len()]);
         outcomes.resize_with(part.batches.len(), || Err(missing_result()));
         part.batches.into_iter().zip(outcomes).collect()
-    }
-
-    /// A paused leader neither answers nor closes its connection.
-    async fn until_replaced(&self, leader: &LeaderHint, batches: &[PartitionBatch]) {
-        loop {
-            sleep(PAUSE_MAX).await;
-            if batches.iter().any(|batch| self.leader_of(batch).as_ref() != Some(leader)) {
-                return;
-            }
-        }
     }
 }

@@ -1,0 +1,281 @@
+//! Takes a call to the leader of a partition or to the coordinator of a group. Finds that node, gives it up once it has
+//! been replaced, and repeats what is harmless.
+//!
+//! A paused node neither answers nor closes its connections. For example, node 1 sends a read to node 3, which has just
+//! been paused. After 0.7 s, node 2 leads the partition. Node 1 notices that at its next check, and asks node 2.
+//!
+//! Invariants:
+//! - A call with [`Effect::Once`] is repeated only after an error that says that it has had no effect.
+//! - Only the node that a client has called repeats a call.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use highwater_broker::{Broker, BrokerError, LeaderHint};
+use highwater_consumer_groups::GroupName;
+use highwater_types::limits::ELECTION_PATIENCE;
+use highwater_types::{Backoff, ErrorCode, NodeId, PartitionIndex};
+use tokio::time::{Instant, sleep};
+
+use crate::Session;
+use crate::forward::{Forwarding, LeaderPart, Origin, missing_result, response_lost, split_by_leader};
+
+/// Time until the first look at whether a silent node still leads, and the longest between later ones. Most calls are
+/// answered before the first, and a long poll should cost little.
+const CHECKS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(400));
+/// Shortest and longest pause before a call is repeated. A transfer of leadership takes a few milliseconds.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
+
+/// What a call changes. That decides what may happen if its answer is lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Effect {
+    /// Changes nothing.
+    Read,
+    /// A second call changes nothing more than the first, even if one of them arrives late.
+    Idempotent,
+    /// A second call could have another effect, so only the client can decide whether to repeat it.
+    Once,
+}
+
+/// Whose leader executes a call.
+#[derive(Debug, Clone, Copy)]
+pub enum Place<'a> {
+    /// A partition, by the name of its topic and its index.
+    Partition(&'a str, u32),
+    /// A consumer group or a share group.
+    Group(&'a GroupName),
+}
+
+/// Calls leaders for one sender. A leader of `None` is this node, which also says why if no leader is known.
+#[derive(Clone, Copy)]
+pub struct LeaderCalls<'a> {
+    broker: &'a Broker,
+    origin: Origin,
+}
+
+/// Decides for how long one call is repeated.
+pub struct Patience<'a> {
+    calls: LeaderCalls<'a>,
+    /// When it ends, and its pauses. Most calls never need them.
+    waiting: Option<(Instant, Backoff)>,
+}
+
+impl Session {
+    /// Returns what calls leaders for this sender.
+    pub fn leader_calls(&self) -> LeaderCalls<'_> {
+        LeaderCalls::new(&self.broker, self.origin)
+    }
+}
+
+impl<'a> LeaderCalls<'a> {
+    /// A call from another node is executed here, and is not repeated.
+    pub fn new(broker: &'a Broker, origin: Origin) -> Self {
+        Self { broker, origin }
+    }
+
+    /// Makes a call, and repeats it through an election as far as its effect allows. Cancel-safe if `attempt` is.
+    pub async fn call<T, F>(
+        self,
+        place: Place<'_>,
+        effect: Effect,
+        mut attempt: impl FnMut(Option<LeaderHint>) -> F,
+    ) -> Result<T, BrokerError>
+    where
+        F: Future<Output = Result<T, BrokerError>>,
+    {
+        let (mut patience, mut earlier) = (self.patience(), None);
+        loop {
+            let leader = self.leader(place).await?;
+            let error = match self.while_leading(place, leader.as_ref(), effect, attempt(leader.clone())).await
+            {
+                Ok(reply) => return Ok(reply),
+                Err(error) => error,
+            };
+            let is_repeated = self.may_repeat(place, effect, error.code);
+            let error = after(earlier.take(), error);
+            if !(is_repeated && patience.pause().await) {
+                return Err(error);
+            }
+            earlier = Some(error);
+        }
+    }
+
+    /// Like [`LeaderCalls::call`], for several partitions of a topic. `attempt` gets the positions in `partitions` that one
+    /// node leads, and returns an outcome for each. Only those that have failed are repeated.
+    ///
+    /// # Errors
+    /// Fails as a whole if the request is invalid, or if this node refuses all of it.
+    pub async fn call_each<T, F>(
+        self,
+        topic: &str,
+        partitions: &[u32],
+        effect: Effect,
+        attempt: impl Fn(Option<LeaderHint>, Vec<usize>) -> F,
+    ) -> Result<Vec<Result<T, BrokerError>>, BrokerError>
+    where
+        F: Future<Output = Result<Vec<Result<T, BrokerError>>, BrokerError>>,
+    {
+        let place = |position: usize| Place::Partition(topic, partitions[position]);
+        let mut outcomes: Vec<Option<Result<T, BrokerError>>> = partitions.iter().map(|_| None).collect();
+        let (mut open, mut patience): (Vec<usize>, _) = ((0..partitions.len()).collect(), self.patience());
+        loop {
+            let mut calls = Vec::new();
+            for LeaderPart { leader, indexes } in
+                split_by_leader(open.iter().map(|position| self.partition_leader(topic, partitions[*position])))
+            {
+                let positions: Vec<usize> = indexes.into_iter().map(|index| open[index]).collect();
+                let (first, call) = (place(positions[0]), attempt(leader.clone(), positions.clone()));
+                calls.push(async move {
+                    (self.while_leading(first, leader.as_ref(), effect, call).await, leader, positions)
+                });
+            }
+            open.clear();
+            for (answer, leader, positions) in join_all(calls).await {
+                let is_all_here = leader.is_none() && positions.len() == partitions.len();
+                let (mut answers, otherwise) = match answer {
+                    Ok(answers) => (answers.into_iter(), missing_result()),
+                    Err(error) if is_all_here || error.code == ErrorCode::InvalidRequest => return Err(error),
+                    Err(error) => (Vec::new().into_iter(), error),
+                };
+                for position in positions {
+                    let index = PartitionIndex(partitions[position]);
+                    let outcome =
+                        answers.next().unwrap_or_else(|| Err(otherwise.clone().with_partition(index)));
+                    if outcome.as_ref().is_err_and(|error| self.may_repeat(place(position), effect, error.code))
+                    {
+                        open.push(position);
+                    }
+                    let earlier = outcomes[position].take().and_then(Result::err);
+                    outcomes[position] = Some(outcome.map_err(|error| after(earlier, error)));
+                }
+            }
+            open.sort_unstable();
+            if open.is_empty() || !patience.pause().await {
+                return Ok(outcomes.into_iter().map(|outcome| outcome.expect("each was asked")).collect());
+            }
+        }
+    }
+
+    /// Returns the node that must execute a call. For a group, waits briefly if there is none.
+    pub async fn leader(self, place: Place<'_>) -> Result<Option<LeaderHint>, BrokerError> {
+        match place {
+            Place::Partition(topic, index) => Ok(self.partition_leader(topic, index)),
+            Place::Group(_) if self.origin == Origin::Node => Ok(None),
+            Place::Group(group) => self.broker.groups().coordinator_elsewhere(group).await,
+        }
+    }
+
+    /// Like [`LeaderCalls::leader`], for a partition.
+    pub fn partition_leader(self, topic: &str, index: u32) -> Option<LeaderHint> {
+        Forwarding::target(self.broker, self.origin, topic, index)
+    }
+
+    /// Waits for the answer to one attempt, unless it can no longer be expected from `leader`.
+    pub async fn while_leading<T>(
+        self,
+        place: Place<'_>,
+        leader: Option<&LeaderHint>,
+        effect: Effect,
+        call: impl Future<Output = Result<T, BrokerError>>,
+    ) -> Result<T, BrokerError> {
+        let Some(asked) = leader else { return call.await };
+        let lost = async {
+            match (effect, place) {
+                // A leader that has handed over still answers, and nobody else knows what has become of the call.
+                (Effect::Once, _) => {
+                    self.until_replaced(place, leader).await;
+                    self.until_unreachable(asked.node).await;
+                }
+                (Effect::Read, Place::Partition(topic, index)) => {
+                    let is_replaced = || self.partition_leader(topic, index).as_ref() != leader;
+                    until(|| is_replaced() || !self.broker.cluster().is_reachable(asked.node)).await;
+                }
+                (Effect::Read | Effect::Idempotent, _) => self.until_replaced(place, leader).await,
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = call => answer,
+            () = lost => Err(response_lost(asked, effect, "it no longer leads, or does not respond")),
+        }
+    }
+
+    /// Completes once `leader` no longer leads. Cancel-safe.
+    pub async fn until_replaced(self, place: Place<'_>, leader: Option<&LeaderHint>) {
+        match place {
+            Place::Partition(topic, index) => {
+                until(|| self.partition_leader(topic, index).as_ref() != leader).await
+            }
+            Place::Group(group) => {
+                // This node's views of who leads can differ for a moment, so a healthy coordinator gets time to answer.
+                sleep(CHECKS.0).await;
+                // No polling, because thousands of idle consumers each have a call.
+                let before = leader.map_or(self.broker.cluster().node(), |leader| leader.node);
+                self.broker.groups().coordinator_changed(group, before).await;
+            }
+        }
+    }
+
+    /// Completes once a node no longer answers pings. Cancel-safe.
+    pub(crate) async fn until_unreachable(self, node: NodeId) {
+        until(|| !self.broker.cluster().is_reachable(node)).await;
+    }
+
+    /// Returns whether a call that has failed with this code is harmless to repeat, and may soon succeed. Without a majority
+    /// of the replicas, there will be no election, and the client should hear of it at once.
+    pub fn may_repeat(self, place: Place<'_>, effect: Effect, code: ErrorCode) -> bool {
+        let is_harmless = match code {
+            ErrorCode::NotLeader
+            | ErrorCode::LeaderNotAvailable
+            | ErrorCode::OffsetNotAvailable
+            | ErrorCode::Unavailable => true,
+            ErrorCode::Timeout => effect != Effect::Once,
+            _ => false,
+        };
+        is_harmless
+            && match place {
+                Place::Partition(topic, index) => {
+                    self.broker.partitions().can_elect(topic, PartitionIndex(index))
+                }
+                Place::Group(group) => self.broker.groups().can_elect(group),
+            }
+    }
+
+    /// Returns the patience for a call that its caller repeats itself.
+    pub fn patience(self) -> Patience<'a> {
+        Patience { calls: self, waiting: None }
+    }
+}
+
+impl Patience<'_> {
+    /// Waits for the next attempt. Returns false at once if there is none. An election is counted from the first failure.
+    pub async fn pause(&mut self) -> bool {
+        let LeaderCalls { broker, origin } = self.calls;
+        let (ends_at, backoff) = self.waiting.get_or_insert_with(|| {
+            (Instant::now() + ELECTION_PATIENCE, Backoff::new(PAUSES.0, PAUSES.1, Arc::clone(broker.random())))
+        });
+        if origin == Origin::Node || Instant::now() >= *ends_at || broker.partitions().is_stopping() {
+            return false;
+        }
+        sleep(backoff.next_wait()).await;
+        true
+    }
+}
+
+/// Returns what the client should hear after two failures. An unknown outcome stays, because a later error that invites
+/// another try would say that nothing has happened.
+pub(crate) fn after(earlier: Option<BrokerError>, error: BrokerError) -> BrokerError {
+    earlier.filter(|unknown| unknown.code == ErrorCode::Timeout && error.code.is_retriable()).unwrap_or(error)
+}
+
+async fn until(holds: impl Fn() -> bool) {
+    let mut pause = CHECKS.0;
+    loop {
+        sleep(pause).await;
+        if holds() {
+            return;
+        }
+        pause = CHECKS.1.min(pause * 2);
+    }
+}
