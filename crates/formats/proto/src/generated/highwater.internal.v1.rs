@@ -745,7 +745,7 @@ pub struct AppendBatchesRequest {
     /// At most one for each partition.
     #[prost(message, repeated, tag = "5")]
     pub batches: ::prost::alloc::vec::Vec<PartitionBatch>,
-    /// Whether expected_offset applies only to the keys of the batch. Needs feature level 20.
+    /// Whether expected_offset applies only to the keys of the batch.
     #[prost(bool, tag = "6")]
     pub per_key: bool,
 }
@@ -1028,7 +1028,7 @@ pub struct LedPartition {
     /// Raft term of the leader.
     #[prost(uint64, tag = "3")]
     pub term: u64,
-    /// Nodes whose replicas are not in sync. Nodes up to version 0.2.0 name none.
+    /// Nodes whose replicas are not in sync.
     #[prost(uint64, repeated, tag = "4")]
     pub out_of_sync_node_ids: ::prost::alloc::vec::Vec<u64>,
 }
@@ -1694,8 +1694,7 @@ pub mod cluster_service_client {
                 );
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
-        /// Appends the batches of a client's Write to partitions that this node leads. Never forwarded. Needs feature
-        /// level 19.
+        /// Appends the batches of a client's Write to partitions that this node leads. Never forwarded.
         pub async fn append_batches(
             &mut self,
             request: impl tonic::IntoRequest<super::AppendBatchesRequest>,
@@ -1725,7 +1724,7 @@ pub mod cluster_service_client {
                 );
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
-        /// Reads the records of one key from a partition that this node leads. Never forwarded. Needs feature level 20.
+        /// Reads the records of one key from a partition that this node leads. Never forwarded.
         pub async fn read_key(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadKeyRequest>,
@@ -1879,8 +1878,7 @@ pub mod cluster_service_server {
             tonic::Response<super::UseBrowserLoginResponse>,
             tonic::Status,
         >;
-        /// Appends the batches of a client's Write to partitions that this node leads. Never forwarded. Needs feature
-        /// level 19.
+        /// Appends the batches of a client's Write to partitions that this node leads. Never forwarded.
         async fn append_batches(
             &self,
             request: tonic::Request<super::AppendBatchesRequest>,
@@ -1888,7 +1886,7 @@ pub mod cluster_service_server {
             tonic::Response<super::AppendBatchesResponse>,
             tonic::Status,
         >;
-        /// Reads the records of one key from a partition that this node leads. Never forwarded. Needs feature level 20.
+        /// Reads the records of one key from a partition that this node leads. Never forwarded.
         async fn read_key(
             &self,
             request: tonic::Request<super::ReadKeyRequest>,
@@ -2759,8 +2757,8 @@ pub mod forward_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Carries many small calls from one node to another. Only on the peer port. It needs no feature level: a node makes
-    /// separate calls while it has no open stream.
+    /// Carries many small calls from one node to another. Only on the peer port. A node makes separate calls while
+    /// it has no open stream.
     #[derive(Debug, Clone)]
     pub struct ForwardServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -2898,8 +2896,8 @@ pub mod forward_service_server {
             request: tonic::Request<tonic::Streaming<super::ForwardRequest>>,
         ) -> std::result::Result<tonic::Response<Self::ForwardStream>, tonic::Status>;
     }
-    /// Carries many small calls from one node to another. Only on the peer port. It needs no feature level: a node makes
-    /// separate calls while it has no open stream.
+    /// Carries many small calls from one node to another. Only on the peer port. A node makes separate calls while
+    /// it has no open stream.
     #[derive(Debug)]
     pub struct ForwardServiceServer<T> {
         inner: Arc<T>,
@@ -3212,7 +3210,7 @@ pub struct SettleRequest {
     #[prost(message, repeated, tag = "7")]
     pub unseen: ::prost::alloc::vec::Vec<RecordRange>,
     /// Maximum number of records that the consumer can hold from now on. If set, the response contains the consumer's
-    /// next records. Earlier versions ignore this field and return none.
+    /// next records.
     #[prost(uint32, optional, tag = "8")]
     pub capacity: ::core::option::Option<u32>,
     /// Number of the last delivery that the consumer has received. 0 if it has received none. Only used with 'capacity'.
@@ -3221,7 +3219,7 @@ pub struct SettleRequest {
     /// In an ordered queue: the numbers of the deliveries that these outcomes end.
     #[prost(uint64, repeated, tag = "10")]
     pub deliveries: ::prost::alloc::vec::Vec<u64>,
-    /// Records whose dead letters have no route. Only from feature level 20 on.
+    /// Records whose dead letters have no route.
     #[prost(message, repeated, tag = "11")]
     pub stranded: ::prost::alloc::vec::Vec<StrandedRange>,
 }
@@ -3948,7 +3946,7 @@ pub mod share_group_service_client {
                 );
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
-        /// Leases records that a consumer holds, and removes the consumer. Requires feature level 19.
+        /// Leases records that a consumer holds, and removes the consumer.
         pub async fn grant_leases(
             &mut self,
             request: impl tonic::IntoRequest<super::GrantLeasesRequest>,
@@ -4009,7 +4007,7 @@ pub mod share_group_service_client {
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Counts the consumers of stream queues that are connected to this node. Streams have no coordinator, so every node
-        /// answers. Requires feature level 19.
+        /// answers.
         pub async fn count_stream_consumers(
             &mut self,
             request: impl tonic::IntoRequest<super::CountStreamConsumersRequest>,
@@ -4115,7 +4113,7 @@ pub mod share_group_service_server {
             tonic::Response<super::StoreCopiesResponse>,
             tonic::Status,
         >;
-        /// Leases records that a consumer holds, and removes the consumer. Requires feature level 19.
+        /// Leases records that a consumer holds, and removes the consumer.
         async fn grant_leases(
             &self,
             request: tonic::Request<super::GrantLeasesRequest>,
@@ -4132,7 +4130,7 @@ pub mod share_group_service_server {
             tonic::Status,
         >;
         /// Counts the consumers of stream queues that are connected to this node. Streams have no coordinator, so every node
-        /// answers. Requires feature level 19.
+        /// answers.
         async fn count_stream_consumers(
             &self,
             request: tonic::Request<super::CountStreamConsumersRequest>,

@@ -11,7 +11,7 @@ pub struct RestorePoint {
     /// It has everything that was acknowledged before this time, in milliseconds since 1970.
     #[prost(int64, tag = "3")]
     pub taken_at_ms: i64,
-    /// The latest known name of the cluster that took it. Empty up to version 0.3.0.
+    /// The latest known name of the cluster that took it. Empty in a point that version 0.3.0 has taken.
     #[prost(string, tag = "23")]
     pub cluster_name: ::prost::alloc::string::String,
 }
@@ -977,7 +977,7 @@ pub struct ListTopicsRequest {
     /// The node waits for this metadata version before it responds. 0 means no wait.
     #[prost(uint64, tag = "5")]
     pub min_metadata_version: u64,
-    /// List only topics whose names contain this text, in any case. Version 0.3 ignores it.
+    /// List only topics whose names contain this text, in any case.
     #[prost(string, tag = "6")]
     pub name_contains: ::prost::alloc::string::String,
 }
@@ -1564,16 +1564,16 @@ pub struct GetClusterStatusResponse {
     /// the cluster tolerates fewer node failures than planned.
     #[prost(uint64, repeated, tag = "16")]
     pub joining_node_ids: ::prost::alloc::vec::Vec<u64>,
-    /// What the cluster moves by itself. Absent if the responding node has version 0.2.0 or an earlier one.
+    /// What the cluster moves by itself.
     #[prost(message, optional, tag = "17")]
     pub balancing: ::core::option::Option<Balancing>,
     /// Absent if the cluster has no bucket.
     #[prost(message, optional, tag = "18")]
     pub backup: ::core::option::Option<BackupStatus>,
-    /// The setting cluster.name, or a name that is generated from the id. Empty up to version 0.3.0.
+    /// The setting cluster.name, or a name that is generated from the id.
     #[prost(string, tag = "23")]
     pub cluster_name: ::prost::alloc::string::String,
-    /// Up to ten stored access rules that can never match, each with the reason.
+    /// Up to ten stored access rules, users and quotas that can never match, each with the reason.
     #[prost(string, repeated, tag = "24")]
     pub unmatchable_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -1751,7 +1751,7 @@ pub struct NodeReport {
     #[prost(message, repeated, tag = "16")]
     pub shared_users: ::prost::alloc::vec::Vec<SharedUser>,
     /// Newest feature level of the node's program. If it is above the node's "feature_level_supported", the setting
-    /// "cluster.feature_level_max" holds the level back. 0 before version 0.6.0.
+    /// "cluster.feature_level_max" holds the level back.
     #[prost(uint32, tag = "17")]
     pub feature_level_newest: u32,
 }
@@ -1801,7 +1801,7 @@ pub struct DescribeNodeResponse {
     /// Metadata version that the response is based on.
     #[prost(uint64, tag = "3")]
     pub metadata_version: u64,
-    /// Whether the node may stop now. Absent if the responding node has version 0.2.0 or an earlier one.
+    /// Whether the node may stop now.
     #[prost(message, optional, tag = "4")]
     pub stop_check: ::core::option::Option<StopCheck>,
 }
@@ -2911,7 +2911,7 @@ pub mod admin_service_client {
         }
         /// Erases all records of one key from a keyed topic, and leaves a tombstone with the header highwater-erased. When the
         /// call returns, a read of the key gets only that. The replicas and the bucket then remove the records on their own.
-        /// Repeating the call is harmless if it has an expected_offset. Needs feature level 21.
+        /// Repeating the call is harmless if it has an expected_offset.
         pub async fn erase_key(
             &mut self,
             request: impl tonic::IntoRequest<super::EraseKeyRequest>,
@@ -3546,7 +3546,7 @@ pub mod admin_service_server {
         >;
         /// Erases all records of one key from a keyed topic, and leaves a tombstone with the header highwater-erased. When the
         /// call returns, a read of the key gets only that. The replicas and the bucket then remove the records on their own.
-        /// Repeating the call is harmless if it has an expected_offset. Needs feature level 21.
+        /// Repeating the call is harmless if it has an expected_offset.
         async fn erase_key(
             &self,
             request: tonic::Request<super::EraseKeyRequest>,
@@ -9279,7 +9279,7 @@ pub struct ListGroupsRequest {
     /// filters must stay the same.
     #[prost(string, tag = "3")]
     pub page_token: ::prost::alloc::string::String,
-    /// List only groups whose names contain this text, in any case. Version 0.3 ignores it.
+    /// List only groups whose names contain this text, in any case.
     #[prost(string, tag = "4")]
     pub name_contains: ::prost::alloc::string::String,
 }
@@ -12852,7 +12852,7 @@ pub struct ReadResponse {
     /// "only_key", it is 0 unless the key has a record there.
     #[prost(uint64, tag = "6")]
     pub held_back: u64,
-    /// Whether the node has left out the records of other keys. Versions before 0.5 ignore "only_key".
+    /// Whether the node has left out the records of other keys.
     #[prost(bool, tag = "7")]
     pub only_key: bool,
 }
@@ -12898,7 +12898,7 @@ pub struct PollRequest {
     pub client_id: ::prost::alloc::string::String,
     /// Name of a member that stays the same when its process restarts, and in all of its calls. A process that polls
     /// without a token takes over the partitions of the member with this name at once. The earlier process then fails
-    /// with FENCED_INSTANCE, and must stop. Versions before 0.5 ignore the name.
+    /// with FENCED_INSTANCE, and must stop.
     #[prost(string, tag = "11")]
     pub instance_id: ::prost::alloc::string::String,
 }
@@ -12956,8 +12956,6 @@ pub struct CommitRequest {
     pub abandon: bool,
     /// Commits only a part of the response: in each of these partitions, the records before the offset. The token stays
     /// valid. Without manual_commit, the next Poll still commits the rest.
-    ///
-    /// Always set "abandon" too. Versions before 0.6 ignore this field and the next, and would otherwise commit all records.
     #[prost(message, repeated, tag = "6")]
     pub offsets: ::prost::alloc::vec::Vec<ProcessedOffset>,
     /// Starts the member's lease again, for a response that takes long to process. Commits only "offsets".
@@ -12980,7 +12978,7 @@ pub struct ProcessedOffset {
 /// The offsets are durable on a majority of the replicas.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommitResponse {
-    /// Whether the node has committed only "offsets". Always false in versions before 0.6.
+    /// Whether the node has committed only "offsets".
     #[prost(bool, tag = "1")]
     pub is_partial: bool,
     /// With "renew": the member's partitions have changed, and it should call Poll soon. If it has to give some up, it has
@@ -13684,7 +13682,7 @@ pub mod multiplex_service_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
-    /// they cost the client and the node less CPU time than by themselves. Since version 0.6.
+    /// they cost the client and the node less CPU time than by themselves.
     #[derive(Debug, Clone)]
     pub struct MultiplexServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -13829,7 +13827,7 @@ pub mod multiplex_service_server {
         ) -> std::result::Result<tonic::Response<Self::MultiplexStream>, tonic::Status>;
     }
     /// For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
-    /// they cost the client and the node less CPU time than by themselves. Since version 0.6.
+    /// they cost the client and the node less CPU time than by themselves.
     #[derive(Debug)]
     pub struct MultiplexServiceServer<T> {
         inner: Arc<T>,
@@ -14043,7 +14041,7 @@ pub struct CreateQueueResponse {
     /// Topic with the queue's messages. It has the same name as the queue if a topic can have this name.
     #[prost(string, tag = "2")]
     pub topic: ::prost::alloc::string::String,
-    /// Whether the queue is ordered by key. Versions up to 0.3 ignore order_by, and never set this.
+    /// Whether the queue is ordered by key.
     #[prost(bool, tag = "3")]
     pub is_ordered: bool,
 }
@@ -14107,7 +14105,7 @@ pub struct ListQueuesRequest {
     /// The next_page_token of the previous page. Empty for the first page.
     #[prost(string, tag = "3")]
     pub page_token: ::prost::alloc::string::String,
-    /// List only queues whose names contain this text, in any case. Version 0.3 ignores it.
+    /// List only queues whose names contain this text, in any case.
     #[prost(string, tag = "4")]
     pub name_contains: ::prost::alloc::string::String,
     /// Virtual host. Empty means "/".
@@ -14126,7 +14124,7 @@ pub struct ListQueuesResponse {
     /// Token for the next page. Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
-    /// Repeats the virtual host of the request. Version 0.3 leaves it empty, because it has listed "/" instead.
+    /// Repeats the virtual host of the request.
     #[prost(string, tag = "3")]
     pub virtual_host: ::prost::alloc::string::String,
 }
@@ -15080,9 +15078,6 @@ pub mod queue_service_client {
     /// Every node accepts every call. While a queue has no leader, the response is LEADER_NOT_AVAILABLE or
     /// NOT_LEADER, and the client retries. A failed call ends with a status; see ErrorDetail. UNKNOWN_QUEUE means
     /// that the queue or its virtual host does not exist.
-    ///
-    /// Virtual hosts other than "/" exist only when no node runs version 0.3 any more. That version ignores the field
-    /// "virtual_host", so name a host only after it was created, or after ListQueues has repeated its name.
     #[derive(Debug, Clone)]
     pub struct QueueServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -15925,9 +15920,6 @@ pub mod queue_service_server {
     /// Every node accepts every call. While a queue has no leader, the response is LEADER_NOT_AVAILABLE or
     /// NOT_LEADER, and the client retries. A failed call ends with a status; see ErrorDetail. UNKNOWN_QUEUE means
     /// that the queue or its virtual host does not exist.
-    ///
-    /// Virtual hosts other than "/" exist only when no node runs version 0.3 any more. That version ignores the field
-    /// "virtual_host", so name a host only after it was created, or after ListQueues has repeated its name.
     #[derive(Debug)]
     pub struct QueueServiceServer<T> {
         inner: Arc<T>,
