@@ -62,14 +62,39 @@ fn the_cluster_copies_records_only_for_a_user_who_may_read_them() {
     cluster.done(Some(&mailer), &words("queue create drafts --dead-letter-queue mine"));
 
     cluster.admin(&words("acl add mailer alter --cluster"));
+    assert_refused(&cluster, &mailer, &words("topic restore payroll --as copy"), "no right to read");
+    cluster.admin(&words("queue policy set generous --queues sal* --max-messages 1000"));
+    for command in [
+        "queue policy set leak --queues pay* --dead-letter-queue mine",
+        "queue policy set leak --queues future --message-ttl 1ms",
+        "queue policy delete generous",
+        "rabbitmq policy delete generous",
+    ] {
+        assert_refused(&cluster, &mailer, &words(command), "a rule denies `read`");
+    }
+    let operator = create_user(&cluster, "operator", "--read mine --write mine");
+    cluster.admin(&words("acl add operator alter --cluster"));
     for command in [
         "queue policy set leak --queues pay* --dead-letter-queue mine",
         "queue policy set leak --queues sal* --message-ttl 1ms",
-        "topic restore payroll --as copy",
     ] {
-        assert_refused(&cluster, &mailer, &words(command), "no right to read");
+        assert_refused(&cluster, &operator, &words(command), "no right to read");
     }
-    cluster.done(Some(&mailer), &words("queue policy set short --queues drafts --message-ttl 1h"));
+    cluster.done(Some(&operator), &words("queue policy set short --queues mine --message-ttl 1h"));
+}
+
+#[test]
+fn a_deny_rule_closes_a_queue_whose_topic_has_another_name() {
+    let cluster = started();
+    let reader = create_user(&cluster, "reader", "--read *");
+    for command in
+        ["acl add reader read --topic pay/roll --deny", "queue create pay/roll", "queue put pay/roll secret"]
+    {
+        cluster.admin(&words(command));
+    }
+    for command in ["queue take pay/roll --count 1", "consume _queue.pay-2froll --until-end"] {
+        assert_refused(&cluster, &reader, &words(command), "no right to read");
+    }
 }
 
 #[test]
@@ -124,6 +149,10 @@ fn a_name_that_would_match_nothing_is_refused() {
     for (command, reason) in [
         ("acl add /O=Shop/CN=ada read --topic orders --deny", "CN=bob,O=Shop"),
         ("acl add admin read --topic orders --deny", "a user of their own"),
+        ("acl add ada read --topic pay/roll", "queue describe"),
+        ("user create * --read orders", "several users"),
+        ("user create Group:devs", "several users"),
+        ("quota set Group:devs --produce 1MiB", "would match nobody"),
         ("quota set a,b --produce 1MiB", "would match nobody"),
         ("quota set app-* --client-id --produce 1MiB", "would match nobody"),
         ("queue policy set short --queues *.failed --message-ttl 1h", "would match nothing"),

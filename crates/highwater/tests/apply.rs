@@ -1,9 +1,7 @@
 //! Tests `apply`, `diff` and `export`, and the setting `apply.file`.
 
 use std::fs;
-use std::io::Read as _;
 use std::path::Path;
-use std::process::Stdio;
 
 use highwater_harness::program;
 
@@ -278,24 +276,4 @@ fn a_large_file_is_read_in_pieces_and_each_cause_keeps_its_line() {
     assert!(refusal(&node, &["diff", &path]).contains(":5002: duplicate key"));
     let path = file(folder.path(), format!("topics = {{\n{}}}\n", topics.replace('\n', ",\n").repeat(10)));
     assert!(refusal(&node, &["diff", &path]).contains("more than 1 MiB"));
-}
-
-#[test]
-fn a_diff_of_as_many_queues_as_a_cluster_can_have_takes_at_most_twenty_times_their_file() {
-    let (folder, node) = started();
-    let queues: String = (0..190_000)
-        .map(|number| format!("[queues.emails-{number}]\ndelivery_limit = 5\nmax_messages = 1000\n"))
-        .collect();
-    let mut command = node.command(&["diff", &file(folder.path(), &queues)]);
-    let mut diff = command.stdout(Stdio::piped()).spawn().unwrap();
-    // The plan is complete when its first byte comes, and the process then waits for the pipe.
-    diff.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
-    let status = fs::read_to_string(format!("/proc/{}/status", diff.id())).unwrap();
-    diff.kill().and_then(|()| diff.wait()).unwrap();
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")).unwrap();
-    assert!(
-        peak.trim().parse::<usize>().unwrap() << 10 <= 20 * queues.len(),
-        "{peak} KiB for {} bytes",
-        queues.len()
-    );
 }

@@ -5,6 +5,7 @@ mod compaction;
 mod habits;
 mod inspect;
 mod keys;
+mod large_files;
 mod records;
 mod right_results;
 mod shell;

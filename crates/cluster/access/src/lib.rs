@@ -40,7 +40,10 @@ pub use scram::{ITERATIONS_ACCEPTED, Mechanism, ScramClient, ScramCredential, Sc
 pub use shared_map::SharedMap;
 pub use subject_mapping::{ADMIN_SUBJECT, MappedUser, SubjectMapping};
 pub use token::{TokenError, TokenKeys, TokenRules, TokenUser, groups_in_token, is_token};
-pub use unmatchable::{why_name_is_unmatchable, why_user_is_undeniable, why_user_is_unmatchable};
+pub use unmatchable::{
+    why_login_is_unmatchable, why_name_is_unmatchable, why_topic_is_unmatchable, why_user_is_undeniable,
+    why_user_is_unmatchable,
+};
 
 /// User with full access. No rule can restrict this user, so administrators cannot lock themselves out.
 pub const ADMIN: &str = "admin";

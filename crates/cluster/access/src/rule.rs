@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use highwater_routing::queue_of_topic_name;
 use highwater_types::topic_name::{DELAYED_TOPIC, SCHEMAS_TOPIC, STRAGGLERS_TOPIC};
 
 use crate::AddressRange;
@@ -49,7 +50,12 @@ impl AccessRule {
         {
             return false;
         }
-        self.kind == kind && self.pattern.matches(name)
+        // People name the queue, and need not know that its topic has another name.
+        let denies_its_queue = || {
+            (kind, self.permission) == (ResourceKind::Topic, Permission::Deny)
+                && queue_of_topic_name(name).is_some_and(|queue| self.pattern.matches(&queue))
+        };
+        self.kind == kind && (self.pattern.matches(name) || denies_its_queue())
     }
 }
 

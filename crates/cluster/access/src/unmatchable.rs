@@ -1,14 +1,17 @@
 //! Recognizes names in rules that were meant as something else. A deny rule with such a name protects nothing.
 
-use crate::requester::plain_user;
+use crate::requester::{GROUP, plain_user};
 use crate::subject_mapping::attributes;
-use crate::{ADMIN, AccessRule, Pattern, Permission, QuotaEntity, QuotaKind, RuleUser};
+use crate::{ADMIN, AccessRule, Pattern, Permission, QuotaEntity, QuotaKind, ResourceKind, RuleUser};
 
 impl QuotaEntity {
     /// Like [`AccessRule::why_unmatchable`], for a quota.
     pub fn why_unmatchable(&self) -> Option<String> {
         let name = self.name.as_deref()?;
         match self.kind {
+            QuotaKind::User if name.starts_with(GROUP) => {
+                Some(format!("{name:?} would match nobody: a quota is for one user, or for each with *"))
+            }
             QuotaKind::User => why_user_is_unmatchable(name),
             QuotaKind::ClientId => {
                 let reason = flaw(name, "only * alone stands for all client ids").or_else(|| list(name))?;
@@ -27,6 +30,11 @@ impl AccessRule {
             RuleUser::Everyone => None,
         };
         of_user.or_else(|| match &self.pattern {
+            Pattern::Literal(name) | Pattern::Prefix(name)
+                if (self.kind, self.permission) == (ResourceKind::Topic, Permission::Allow) =>
+            {
+                why_topic_is_unmatchable(name)
+            }
             Pattern::Literal(name) | Pattern::Prefix(name) => why_name_is_unmatchable(name),
             Pattern::Any => None,
         })
@@ -37,6 +45,24 @@ impl AccessRule {
 pub fn why_name_is_unmatchable(name: &str) -> Option<String> {
     let reason = flaw(name, "a * counts only at the end of a name").or_else(|| list(name))?;
     Some(format!("the name {name:?} would match nothing: {reason}"))
+}
+
+/// Like [`why_name_is_unmatchable`], for a rule that allows something on topics. Only a deny rule can name a queue instead.
+pub fn why_topic_is_unmatchable(name: &str) -> Option<String> {
+    let is_possible = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "._-".contains(letter));
+    why_name_is_unmatchable(name).or_else(|| {
+        (!is_possible).then(|| format!("the name {name:?} would match nothing: for a queue with such a name, give the topic that `highwater queue describe` shows"))
+    })
+}
+
+/// Like [`why_user_is_unmatchable`], for a user with a password.
+pub fn why_login_is_unmatchable(user: &str) -> Option<String> {
+    if plain_user(user) == "*" || user.starts_with(GROUP) {
+        return Some(format!(
+            "nobody can log in as {user:?}, because in rules it stands for several users: use `highwater acl add`"
+        ));
+    }
+    why_user_is_unmatchable(user)
 }
 
 /// Like [`AccessRule::why_unmatchable`], for the name of a user, a group or a subject.

@@ -5,7 +5,7 @@ mod accounts;
 use std::sync::Arc;
 
 use highwater_access::{
-    AccessList, Account, Permission, Quota, QuotaEntity, ScramCredential, SharedMap, why_user_is_unmatchable,
+    AccessList, Account, Permission, Quota, QuotaEntity, ScramCredential, SharedMap, why_login_is_unmatchable,
 };
 use highwater_types::{NodeId, TimestampMs};
 
@@ -33,7 +33,7 @@ impl AccessRecords {
         let users = self
             .users
             .keys()
-            .filter_map(|user| Some(format!("a password: {}", why_user_is_unmatchable(user)?)));
+            .filter_map(|user| Some(format!("a password: {}", why_login_is_unmatchable(user)?)));
         let quotas =
             self.quotas.keys().filter_map(|entity| Some(format!("a quota: {}", entity.why_unmatchable()?)));
         rules.chain(users).chain(quotas)

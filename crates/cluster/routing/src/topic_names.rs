@@ -11,6 +11,8 @@ use crate::host::HostName;
 const DERIVED_PREFIX_KEY: &str = "_queue_";
 /// Prefix of topic names that differ from the queue's name.
 const DERIVED_PREFIX: &str = "_queue.";
+/// What [`HostName::topic_prefix`] adds to it for the host `/`.
+const DEFAULT_HOST_PART: &str = "-v-2f.";
 
 /// Returns the candidate names for a queue's topic, in order of preference. The topic gets the first name that does not
 /// collide with another topic.
@@ -41,6 +43,19 @@ pub fn topic_names_in_host(
     let prefix = host.topic_prefix();
     let names = [escaped(&prefix, queue), format!("{prefix}--{topic}"), format!("{DERIVED_PREFIX}--{topic}")];
     names.into_iter().filter_map(|name| TopicName::new(&name).ok())
+}
+
+/// Returns the queue of the host `/` from whose name that of a topic is derived.
+pub fn queue_of_topic_name(topic: &str) -> Option<String> {
+    let derived = topic.strip_prefix(DERIVED_PREFIX)?;
+    let mut parts = derived.strip_prefix(DEFAULT_HOST_PART).unwrap_or(derived).split('-');
+    let mut queue = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (digits, plain) = part.split_at_checked(2)?;
+        queue.push(u8::from_str_radix(digits, 16).ok()?);
+        queue.extend(plain.as_bytes());
+    }
+    String::from_utf8(queue).ok()
 }
 
 /// Returns whether a name has the form that is derived from the name of a queue.
@@ -90,6 +105,18 @@ mod tests {
         assert_eq!(names("Aufträge 1"), ["_queue.Auftr-c3-a4ge-201", unique]);
         assert_eq!(names("__groups"), ["_queue.-5f-5fgroups", unique], "the cluster's own topic");
         assert_eq!(names(&"@".repeat(100)), [unique]);
+    }
+
+    #[test]
+    fn a_derived_name_leads_back_to_its_queue_only_in_the_default_host() {
+        let queue_in = |host: &str| {
+            topic_names_in_host(&host.into(), "ä/b-c", TOPIC)
+                .map(|name| queue_of_topic_name(name.as_str()))
+                .next()
+        };
+        assert_eq!((queue_in("/"), queue_in("shop")), (Some(Some("ä/b-c".to_owned())), Some(None)));
+        let queues: Vec<_> = names("a_b").iter().map(|name| queue_of_topic_name(name)).collect();
+        assert_eq!(queues, [None, Some("a_b".to_owned()), None]);
     }
 
     #[test]

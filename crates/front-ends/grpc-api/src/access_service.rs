@@ -4,7 +4,7 @@ mod quotas;
 
 use highwater_access::{
     ADMIN, AccessRule, AddressRange, Operation, Pattern, Permission, ResourceKind, RuleUser,
-    why_user_is_unmatchable,
+    why_login_is_unmatchable,
 };
 use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::{BrokerError, Carrier, to};
@@ -33,7 +33,7 @@ impl AccessService for Api {
         let grant = session.grant(to::AlterCluster, "SetUser").map_err(status)?;
         let v1::SetUserRequest { name, password } = request.into_inner();
         // A user that exists may still get a new password.
-        refuse_if(why_user_is_unmatchable(&name).filter(|_| !grant.access().users.contains_key(&name)))?;
+        refuse_if(why_login_is_unmatchable(&name).filter(|_| !grant.access().users.contains_key(&name)))?;
         let metadata_version = grant.set_password(&name, password).await.map_err(status)?;
         Ok(Response::new(v1::SetUserResponse { metadata_version }))
     }

@@ -109,6 +109,7 @@ impl ManagementSession {
             Object::GlobalParameter { name, .. } => HostChange::SetGlobalParameter { name, value: None },
             Object::Policy(host, policy) => {
                 self.check_prefix_policy(key)?;
+                self.queues.in_known_host(&*self.host(&key.host).await?).check_policy_change()?;
                 let change = match policy.kind() {
                     PolicyKind::Regular => RoutingChange::DeletePolicy { name: policy.name.clone() },
                     PolicyKind::Operator => RoutingChange::DeleteOperatorPolicy { name: policy.name.clone() },

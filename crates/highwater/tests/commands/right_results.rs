@@ -36,7 +36,7 @@ fn a_message_stays_in_the_queue_until_its_job_succeeds() {
     feed(&node, "queue put jobs", &lines(0..5, ""));
     let take = |job: &[&str]| node.run(&[&words("queue take jobs --until-empty --")[..], job].concat());
     let missing = take(&["no-such-program"]);
-    assert!(stderr(&missing).contains("cannot run \"no-such-program\""), "{}", stderr(&missing));
+    assert!(stderr(&missing).contains("no message was taken"), "{}", stderr(&missing));
     let failed = take(&["sh", "-c", r#"job=$(cat); [ "$job" != 02 ] && echo "$job""#]);
     assert!(!failed.status.success() && stderr(&failed).contains("exit status: 1"), "{}", stderr(&failed));
     assert_eq!(failed.stdout, b"00\n01\n");

@@ -37,7 +37,13 @@ pub enum CliError {
     InvalidRecord { location: String, reason: String },
     #[error("the key {key:?} has no record that can be read")]
     NoRecordOfKey { key: String },
-    #[error("cannot run {program:?}: {cause}; the message is back in the queue")]
+    #[error("{reason}")]
+    UnusableName { reason: String },
+    #[error("cannot run {program:?}, so no message was taken: there is no such executable file")]
+    NoSuchJob { program: String },
+    #[error(
+        "cannot run {program:?}: {cause}; the message is back in the queue, unless it has reached the delivery limit"
+    )]
     JobNotRun { program: String, cause: io::Error },
     #[error(
         "{program:?} failed ({status}); the message is back in the queue, unless it has reached the delivery limit"

@@ -4,7 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use highwater_access::{ADMIN, AddressRange, RuleUser, why_name_is_unmatchable, why_user_is_unmatchable};
+use highwater_access::{
+    ADMIN, AddressRange, RuleUser, why_name_is_unmatchable, why_topic_is_unmatchable, why_user_is_unmatchable,
+};
 use highwater_client::Admin;
 use highwater_client::v1::{AccessOperation as Operation, AccessRule, ResourceKind};
 use highwater_kafka_wire::Api;
@@ -194,6 +196,11 @@ impl AccessRules {
         let (prefix, host) = (resource.pattern_type == PREFIXED, acl.host.parse::<AddressRange>());
         let is_name =
             |name: &str| (1..=ACCESS_NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control);
+        let why_unmatchable = if !deny && kind == ResourceKind::Topic {
+            why_topic_is_unmatchable
+        } else {
+            why_name_is_unmatchable
+        };
         let reason = match foreign
             .iter()
             .find(|topic| covers(name, prefix, topic))
@@ -207,8 +214,8 @@ impl AccessRules {
                 format!("a name has up to {ACCESS_NAME_BYTES_MAX} printable bytes")
             }
             // In Kafka, a group or a transactional id can have such a name, so a deny rule must not be left out.
-            _ if let Some(reason) = why_user_is_unmatchable(&user)
-                .or_else(|| why_name_is_unmatchable(name).filter(|_| name != ALL)) =>
+            _ if let Some(reason) =
+                why_user_is_unmatchable(&user).or_else(|| why_unmatchable(name).filter(|_| name != ALL)) =>
             {
                 reason
             }

@@ -57,6 +57,7 @@ impl QueueSession {
     pub fn remove_policy<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool, BrokerError>> {
         Box::pin(async move {
             self.rights().require(to::AlterCluster, &format!("delete policy {name}"))?;
+            self.check_policy_change()?;
             // This node may not know the latest policies yet.
             self.broker.cluster().refresh().await?;
             let exists = self.queues().policies().iter().any(|policy| *policy.name == *name);

@@ -108,13 +108,9 @@ impl QueueSession {
         if rights.may(to::AlterCluster, "") {
             return self.check_policy_sources(policy);
         }
-        // A pattern also matches future queues, so a deny rule for any name in the host counts.
-        let diverts = policy.diverts() || !self.queues_with_dead_letters(policy).is_empty();
-        let effects = [
-            (Operation::AlterConfigs, true),
-            (Operation::Read, diverts),
-            (Operation::Delete, policy.definition().contains_key("expires")),
-        ];
+        self.check_policy_change()?;
+        let effects =
+            [(Operation::AlterConfigs, true), (Operation::Delete, policy.definition().contains_key("expires"))];
         for (operation, has_effect) in effects {
             if has_effect && rights.is_denied_in(operation, host) {
                 return Err(rights
@@ -131,21 +127,31 @@ impl QueueSession {
 
     /// Checks that a client with the right to alter the cluster may read what a policy would send to other queues.
     pub(crate) fn check_policy_sources(&self, policy: &Policy) -> Result<(), BrokerError> {
+        self.check_policy_change()?;
         if policy.diverts() {
             // The policy also applies to future queues.
             return self.rights().require_on_all_topics(to::Consume);
         }
-        let queues = self.queues_with_dead_letters(policy);
-        queues.iter().try_for_each(|found| self.check_found_queue(to::Consume, found))
+        let has_dead_letters = |found: &&QueueOnTopic| {
+            found.queue.properties.options.dead_letter_exchange.is_some() && policy.selects(&found.queue)
+        };
+        self.queues()
+            .queues()
+            .iter()
+            .filter(has_dead_letters)
+            .try_for_each(|found| self.check_found_queue(to::Consume, found))
     }
 
-    /// Returns the queues whose waiting messages the limits of a policy could turn into dead letters.
-    fn queues_with_dead_letters(&self, policy: &Policy) -> Vec<QueueOnTopic> {
-        let mut queues = self.queues().queues();
-        queues.retain(|found| {
-            found.queue.properties.options.dead_letter_exchange.is_some() && policy.selects(&found.queue)
-        });
-        queues
+    /// Checks that no rule denies the client to read a queue of the host. Any limit can turn the messages of a future queue
+    /// into dead letters, and so can a deletion that lets another policy apply.
+    pub fn check_policy_change(&self) -> Result<(), BrokerError> {
+        let (rights, host) = (self.rights(), self.host());
+        if rights.is_denied_in(Operation::Read, host) {
+            return Err(
+                rights.refuse(&format_args!("a rule denies `read` on topics of vhost '{host}': policy"))
+            );
+        }
+        Ok(())
     }
 
     /// Checks that no rule forbids an administrator to delete the topics of the host's queues.

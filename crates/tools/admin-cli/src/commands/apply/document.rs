@@ -63,7 +63,7 @@ impl Document {
     pub(super) fn parse<'t>(&self, text: &'t str) -> Option<Spanned<DeValue<'t>>> {
         if text.len() > PIECE_BYTES_MAX {
             let message = format!(
-                "a single table or value has more than {} MiB: close its bracket, or give each entry a line of its own below a \
+                "a single object has more than {} MiB: close its bracket, or give each object a line of its own below a \
                  header such as [topics]",
                 PIECE_BYTES_MAX >> 20
             );

@@ -10,7 +10,7 @@ use highwater_access::{AddressRange, plain_user};
 use highwater_cli::args::{config, parse_bytes};
 use highwater_client::v1::{AccessOperation, CreateQueueRequest, ResourceKind};
 use highwater_types::limits::{
-    ACCESS_NAME_BYTES_MAX, PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX, QUOTAS_MAX,
+    ACCESS_NAME_BYTES_MAX, ACCESS_RULES_MAX, PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX, QUOTAS_MAX,
     ROUTING_NAME_BYTES_MAX, USERS_MAX,
 };
 use highwater_types::time_text::parse_duration;
@@ -65,6 +65,15 @@ pub(super) fn all(files: &Files, passwords: Passwords) -> (Objects, Vec<Problem>
             problems.extend(read_piece(file, piece, passwords, &mut objects));
             let listed =
                 objects.topics.len() + objects.queues.len() + objects.users.len() + objects.client_ids.len();
+            let rules: usize =
+                objects.users.values().flat_map(|user| &user.wanted).map(|user| user.rules.len()).sum();
+            if rules > ACCESS_RULES_MAX {
+                let message = format!(
+                    "the files list more than the {ACCESS_RULES_MAX} access rules that a cluster can have; each operation counts"
+                );
+                problems.push(problem(file, message));
+                return (Objects::default(), problems);
+            }
             // Adding up the partitions visits all topics.
             if done == count || listed > OBJECTS_MAX || problems.len() > OBJECTS_MAX {
                 let excess = excess(&objects, listed).map(|message| problem(file, message));

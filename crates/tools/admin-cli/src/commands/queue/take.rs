@@ -58,6 +58,10 @@ struct JsonMessage<'a> {
 
 pub(super) async fn run(args: TakeArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let TakeArgs { queue, count, until_empty, job } = args;
+    // A typo must not count against a message's delivery limit.
+    if let Some(program) = job.first().filter(|program| which::which(program).is_err()) {
+        return Err(CliError::NoSuchJob { program: program.to_string_lossy().into_owned() });
+    }
     // If the command may stop after any message, it holds only that one, so that no other counts as returned afterwards.
     let mut consumer =
         client.queue(&queue).consumer(if count.is_none() && job.is_empty() { CAPACITY } else { 1 });

@@ -7,7 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use highwater_access::plain_user;
+use highwater_access::{plain_user, why_login_is_unmatchable, why_user_is_unmatchable};
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
@@ -80,6 +80,12 @@ pub(super) async fn run(
     profile: Option<Profile>,
     format: OutputFormat,
 ) -> Result<(), CliError> {
+    // The cluster would refuse the password only after it has stored the rules, which for * apply to everybody.
+    if let Some(reason) =
+        why_login_is_unmatchable(&args.name).filter(|_| why_user_is_unmatchable(&args.name).is_none())
+    {
+        return Err(CliError::UnusableName { reason });
+    }
     let password = match &args.password_file {
         Some(path) => {
             let text = fs::read(path).and_then(|bytes| io::read_to_string(&*bytes_as_utf8(&bytes)));

@@ -2,11 +2,12 @@
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use highwater_access::{
-    QuotaEntity, QuotaKind, why_name_is_unmatchable, why_user_is_undeniable, why_user_is_unmatchable,
+    QuotaEntity, QuotaKind, why_login_is_unmatchable, why_name_is_unmatchable, why_topic_is_unmatchable,
+    why_user_is_undeniable, why_user_is_unmatchable,
 };
 use highwater_cli::output::{escaped, say};
-use highwater_client::v1::AccessRule;
 use highwater_client::v1::quota::Entity;
+use highwater_client::v1::{AccessRule, ResourceKind};
 use highwater_client::{Admin, ClientError};
 
 use super::{Plan, Scope};
@@ -62,10 +63,13 @@ fn why_unmatchable(name: &str, new: &User, old: Option<&CurrentUser>) -> Option<
     let gets_password = new.password.is_some() && old.is_none_or(|old| !old.has_password);
     let gets_quota = new.quota != Limits::default() && old.is_none_or(|old| old.quota != new.quota);
     let mut added = new.rules.iter().filter(|rule| old.is_none_or(|old| !old.rules.contains_key(rule)));
-    why_user_is_unmatchable(name).filter(|_| gets_password || gets_quota).or_else(|| {
+    let of_quota = || QuotaEntity::named(QuotaKind::User, name).why_unmatchable().filter(|_| gets_quota);
+    why_login_is_unmatchable(name).filter(|_| gets_password).or_else(of_quota).or_else(|| {
         added.find_map(|rule| {
             let of_user = if rule.deny { why_user_is_undeniable(name) } else { why_user_is_unmatchable(name) };
-            of_user.or_else(|| why_name_is_unmatchable(&rule.name).filter(|_| rule.name != "*"))
+            let allows_topic = rule.resource == ResourceKind::Topic && !rule.deny;
+            let of_name = if allows_topic { why_topic_is_unmatchable } else { why_name_is_unmatchable };
+            of_user.or_else(|| of_name(&rule.name).filter(|_| rule.name != "*"))
         })
     })
 }

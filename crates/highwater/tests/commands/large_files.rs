@@ -1,0 +1,41 @@
+//! Tests the memory that `diff` takes for the largest files.
+
+use std::fs;
+use std::io::Read as _;
+use std::path::Path;
+use std::process::Stdio;
+
+use crate::support::node::{started, stderr};
+
+fn file(folder: &Path, contents: &str) -> String {
+    fs::write(folder.join("large.toml"), contents).unwrap();
+    folder.join("large.toml").display().to_string()
+}
+
+#[test]
+fn a_diff_of_as_many_queues_as_a_cluster_can_have_takes_at_most_twenty_times_their_file() {
+    let (folder, node) = started();
+    let queues: String = (0..190_000)
+        .map(|number| format!("[queues.emails-{number}]\ndelivery_limit = 5\nmax_messages = 1000\n"))
+        .collect();
+    let mut command = node.command(&["diff", &file(folder.path(), &queues)]);
+    let mut diff = command.stdout(Stdio::piped()).spawn().unwrap();
+    // The plan is complete when its first byte comes, and the process then waits for the pipe.
+    diff.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    let status = fs::read_to_string(format!("/proc/{}/status", diff.id())).unwrap();
+    diff.kill().and_then(|()| diff.wait()).unwrap();
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")).unwrap();
+    assert!(
+        peak.trim().parse::<usize>().unwrap() << 10 <= 20 * queues.len(),
+        "{peak} KiB for {} bytes",
+        queues.len()
+    );
+}
+
+#[test]
+fn a_file_with_more_rules_than_a_cluster_can_have_is_refused_before_it_is_planned() {
+    let (folder, node) = started();
+    let user = |number| format!("users.u{number}.allow = [{{ topic = 'orders', to = ['read', 'write'] }}]\n");
+    let refused = node.run(&["diff", &file(folder.path(), &(0..5001).map(user).collect::<String>())]);
+    assert!(stderr(&refused).contains("10000 access rules"), "{}", stderr(&refused));
+}
