@@ -35,13 +35,14 @@ def prepare(api):
     """Returns the calls that are not a plain GET, by their method and route."""
     api.post("/topics", name="orders", partitions=1, configs={"keyed": "true"})
     api.post("/topics", name="clicks", partitions=1)
+    api.post("/topics", name="prices", partitions=1, configs={"cleanup.policy": "compact"})
     api.post("/queues", name="jobs")
     api.write("/topics/orders", ["a", "b"], key="ada")
     api.write("/topics/clicks", ["a", "b"])
     offsets = {"offsets": [{"topic": "orders", "offset": 1}]}
     api.post("/groups/billing/offsets", **offsets)
     api.post("/queues/jobs/messages", messages=[{"body": "job"}] * 3)
-    api.post("/transactions/payments/init")
+    api.post("/transactions/payments/init", timeout_ms=60_000)
     schema = {"definition": {"format": "AVRO", "text": '"string"'}}
     api.post("/subjects/orders/versions", **schema)
     first, second = (api.post("/queues/jobs/take?wait_ms=60000&hold_ms=600000")["message"]["receipt"] for _ in range(2))
@@ -51,7 +52,7 @@ def prepare(api):
         ("POST", "/topics/{topic}/offsets"): ("/topics/orders/offsets", {"queries": [{"partition": 0, "place": "OFFSET_PLACE_LATEST"}]}),
         ("POST", "/topics/{topic}/delete-records"): ("/topics/clicks/delete-records", {"partitions": [{"partition": 0, "before_offset": 1}]}),
         ("POST", "/topics/{topic}/erase-key"): ("/topics/orders/erase-key", {"key": "bob", "expected_offset": 0}),
-        ("POST", "/topics/{topic}/partitions/{partition}/compaction"): ("/topics/orders/partitions/0/compaction", None),
+        ("POST", "/topics/{topic}/partitions/{partition}/compaction"): ("/topics/prices/partitions/0/compaction", None),
         ("GET", "/topics/{topic}/records?key"): ("/topics/orders/records?key=ada&only_key=true", None),
         ("GET", "/groups/{group}?include_lag"): ("/groups/billing?include_lag=true", None),
         ("POST", "/groups/{group}/offsets"): ("/groups/billing/offsets", offsets),
@@ -79,21 +80,22 @@ def test_reads_and_idempotent_calls_outlast_the_pause_of_their_leader(tmp_path):
                 # Some need further parameters, or a bucket, and a tail never ends.
                 if not route.endswith("/tail") and api.send("GET", path).ok:
                     calls[method, route] = path, None
-        for topic in ["orders", "clicks", "jobs", "__groups", "__highwater_schemas"]:
+        for topic in ["orders", "clicks", "prices", "jobs", "__groups", "__highwater_schemas"]:
             wait_for(f"node 3 leads {topic}", lambda: nodes.attempt(f"partition transfer {topic}-0 --to 3").returncode == 0)
 
         def play(call):
             (method, route), (path, body) = call
             response = api.send(method, path, json=body)
             print(f"{time.monotonic() - paused_at:.1f} s: {method} {route}")
-            # The status of the cluster is right to name the paused node's errors.
-            has_errors = re.search(r'"errors?":\s*\[?\s*\{', response.text) and not route.startswith(("/cluster", "/nodes"))
+            # What describes each node is right to say that the paused one does not answer.
+            has_errors = re.search(r'"errors?":\s*\[?\s*\{', response.text) and not route.startswith(("/cluster", "/nodes", "/connections"))
             return f"{method} {route}: {response.text}" if has_errors or not response.ok else None
 
         os.kill(nodes.pids()[2], signal.SIGSTOP)
         paused_at = time.monotonic()
         try:
             with ThreadPoolExecutor(len(calls)) as threads:
-                assert list(filter(None, threads.map(play, calls.items()))) == []
+                failures = "".join(filter(None, threads.map(play, calls.items())))
+            assert not failures, failures
         finally:
             os.kill(nodes.pids()[2], signal.SIGCONT)

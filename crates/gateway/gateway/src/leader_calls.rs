@@ -38,6 +38,19 @@ pub enum Effect {
     Once,
 }
 
+impl Effect {
+    fn allows_repeat_after(self, code: ErrorCode) -> bool {
+        match code {
+            ErrorCode::NotLeader
+            | ErrorCode::LeaderNotAvailable
+            | ErrorCode::OffsetNotAvailable
+            | ErrorCode::Unavailable => true,
+            ErrorCode::Timeout => self != Self::Once,
+            _ => false,
+        }
+    }
+}
+
 /// Whose leader executes a call.
 #[derive(Debug, Clone, Copy)]
 pub enum Place<'a> {
@@ -225,21 +238,18 @@ impl<'a> LeaderCalls<'a> {
     /// Returns whether a call that has failed with this code is harmless to repeat, and may soon succeed. Without a majority
     /// of the replicas, there will be no election, and the client should hear of it at once.
     pub fn may_repeat(self, place: Place<'_>, effect: Effect, code: ErrorCode) -> bool {
-        let is_harmless = match code {
-            ErrorCode::NotLeader
-            | ErrorCode::LeaderNotAvailable
-            | ErrorCode::OffsetNotAvailable
-            | ErrorCode::Unavailable => true,
-            ErrorCode::Timeout => effect != Effect::Once,
-            _ => false,
-        };
-        is_harmless
+        effect.allows_repeat_after(code)
             && match place {
                 Place::Partition(topic, index) => {
                     self.broker.partitions().can_elect(topic, PartitionIndex(index))
                 }
                 Place::Group(group) => self.broker.groups().can_elect(group),
             }
+    }
+
+    /// Like [`LeaderCalls::may_repeat`], for a read of groups or transactions whose coordinators the broker finds itself.
+    pub(crate) fn may_ask_coordinators_again(self, code: ErrorCode) -> bool {
+        Effect::Read.allows_repeat_after(code) && self.broker.groups().can_elect_all()
     }
 
     /// Returns the patience for a call that its caller repeats itself.

@@ -130,7 +130,15 @@ impl Session {
 
     /// Returns the visible transactions of the cluster.
     pub async fn transactions(&self, filter: TransactionFilter) -> TransactionList {
-        self.visible(self.broker.transactions().list(filter).await)
+        let (calls, mut patience) = (self.leader_calls(), self.leader_calls().patience());
+        loop {
+            let list = self.broker.transactions().list(filter).await;
+            if !(list.errors.iter().any(|error| calls.may_ask_coordinators_again(error.code))
+                && patience.pause().await)
+            {
+                return self.visible(list);
+            }
+        }
     }
 
     /// Returns the visible transactions that this node coordinates.

@@ -98,7 +98,13 @@ impl Grant<'_, to::DescribeTransaction> {
 
     /// Returns the latest transaction, and its visible partitions in order.
     pub async fn describe(&self) -> Result<(Transaction, Vec<(String, PartitionIndex)>), BrokerError> {
-        let mut transaction = self.ask(Describe, None).await?;
+        let (calls, mut patience) = (self.session.leader_calls(), self.session.leader_calls().patience());
+        let mut transaction = loop {
+            match self.ask(Describe, None).await {
+                Err(error) if calls.may_ask_coordinators_again(error.code) && patience.pause().await => {}
+                described => break described?,
+            }
+        };
         let visible = transaction.participants.drain(..).filter_map(|partition| {
             let topic = self.broker().cluster().topic_name(partition.topic)?;
             self.session.rights.lists_topic(&topic).then_some((topic, partition.index))
