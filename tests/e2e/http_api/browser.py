@@ -69,6 +69,7 @@ class Console:
             subprocess.run(["bash", "-c", self.dialog.locator(".shell code").text_content() or "false"], env=environment, check=True)
             self.page.reload()
         expect(self.dialog).to_have_count(0)
+        expect(self.main).to_have_attribute("aria-busy", "false")
 
     def download(self, name: str) -> str:
         with self.page.expect_download() as download:

@@ -58,6 +58,21 @@ def test_records_are_browsed_searched_and_followed_and_a_link_shows_the_same(con
     expect(console.entries).to_have_text([re.compile("second"), re.compile("first")])
 
 
+def test_text_that_is_typed_while_the_page_loads_again_stays(console, api, topic):
+    api.write(topic, ["first", "second"], partition=0)
+    console.open(f"{topic}/records").shows("2 records")
+    held = []
+    console.page.route(f"**{topic}", lambda request: held.append(request), times=1)
+    with console.page.expect_request(f"**{topic}"):
+        console.press("Show")
+    console.fill(by="contains", search="sec")
+    held.pop().continue_()
+    expect(console.main).to_have_attribute("aria-busy", "false")
+    console.page.keyboard.type("ond\n")
+    console.shows("1 record,", "2 searched")
+    assert "search=second&by=contains" in console.page.url
+
+
 def test_a_uuid_as_key_is_not_cut(console, api, topic):
     api.write(topic, ["value"], key="7179bc59-6577-4195-8a46-e3fee99819af")
     console.open(f"{topic}/records").shows("e3fee99819af")

@@ -69,6 +69,8 @@ const SECTIONS = [
 ];
 
 let visit = new AbortController();
+/** The fields that the user has changed while their page was loading again. @type {Set<HTMLInputElement>} */
+const editedMeanwhile = new Set();
 
 /** Shows the current address until the user leaves it. */
 async function open() {
@@ -128,21 +130,29 @@ function showOutage(message, shownAt) {
   update(byId("outage"), callout("bad", message, advice));
 }
 
-/** If only the query has changed, the focus and the scroll position stay. @param {Child} content */
+/**
+ * If only the query has changed, the focus and the scroll position stay, and so does what the user has typed meanwhile.
+ * @param {Child} content
+ */
 function replacePage(content) {
   const page = byId("page");
   const [path] = location.hash.split("?");
   const isSamePath = page.dataset.path === path;
   const focused = isSamePath ? document.activeElement?.getAttribute("name") : null;
   const top = isSamePath ? scrollY : 0;
+  const edited = new Map(isSamePath ? [...editedMeanwhile].map((old) => [old.name, old]) : []);
+  editedMeanwhile.clear();
   page.replaceChildren();
   update(page, content);
   update(byId("outage"));
   page.ariaBusy = "false";
   page.dataset.path = path;
+  for (const [name, { value }] of edited) {
+    Object.assign(page.querySelector(`[name="${name}"]`) ?? {}, { value });
+  }
   const field = [...page.querySelectorAll("input")].find(({ name, autofocus }) => autofocus || name === focused);
   (field ?? page).focus({ preventScroll: true });
-  field?.select();
+  if (field && !edited.has(field.name)) field.select();
   scrollTo(0, top);
 }
 
@@ -200,4 +210,7 @@ function switchScheme() {
 
 document.documentElement.style.colorScheme = localStorage.getItem("scheme") ?? "";
 addEventListener("hashchange", open);
+byId("page").addEventListener("input", ({ target }) => {
+  if (byId("page").ariaBusy === "true") editedMeanwhile.add(/** @type {HTMLInputElement} */ (target));
+});
 open();
