@@ -12,24 +12,30 @@ fn file(folder: &Path, contents: &str) -> String {
     folder.join("large.toml").display().to_string()
 }
 
+/// Returns the bytes of memory that `diff` has taken for a file, as a table or as JSON, whichever is more.
+fn peak_of_diff(contents: &str) -> usize {
+    let (folder, node) = started();
+    let path = file(folder.path(), contents);
+    let peak_with = |format| {
+        let mut command = node.command(&["diff", &path, "--output", format]);
+        let mut diff = command.stdout(Stdio::piped()).spawn().unwrap();
+        // The plan is complete when its first byte comes, and the process then waits for the pipe.
+        diff.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        let status = fs::read_to_string(format!("/proc/{}/status", diff.id())).unwrap();
+        diff.kill().and_then(|()| diff.wait()).unwrap();
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")).unwrap();
+        peak.trim().parse::<usize>().unwrap() << 10
+    };
+    peak_with("table").max(peak_with("json"))
+}
+
 #[test]
 fn a_diff_of_as_many_queues_as_a_cluster_can_have_takes_at_most_twenty_times_their_file() {
-    let (folder, node) = started();
     let queues: String = (0..190_000)
         .map(|number| format!("[queues.emails-{number}]\ndelivery_limit = 5\nmax_messages = 1000\n"))
         .collect();
-    let mut command = node.command(&["diff", &file(folder.path(), &queues)]);
-    let mut diff = command.stdout(Stdio::piped()).spawn().unwrap();
-    // The plan is complete when its first byte comes, and the process then waits for the pipe.
-    diff.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
-    let status = fs::read_to_string(format!("/proc/{}/status", diff.id())).unwrap();
-    diff.kill().and_then(|()| diff.wait()).unwrap();
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")).unwrap();
-    assert!(
-        peak.trim().parse::<usize>().unwrap() << 10 <= 20 * queues.len(),
-        "{peak} KiB for {} bytes",
-        queues.len()
-    );
+    let peak = peak_of_diff(&queues);
+    assert!(peak <= 20 * queues.len(), "{peak} bytes for a file of {}", queues.len());
 }
 
 #[test]

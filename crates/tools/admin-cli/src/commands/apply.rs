@@ -31,7 +31,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{counted, escaped, print_json, print_text, say};
 use highwater_client::Client;
-use serde_json::json;
+use serde::Serialize;
 
 pub use self::at_start::ApplyAtStart;
 use self::change::Change;
@@ -76,11 +76,19 @@ pub struct DiffArgs {
     unlisted: bool,
 }
 
+/// The output as JSON. It borrows the plan, because a tree of JSON values would take several times its memory.
+#[derive(Serialize)]
+struct Report<'a> {
+    changes: &'a [Change],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unlisted: Option<&'a [String]>,
+}
+
 pub async fn apply(args: &ApplyArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let (_, changes) = read_and_plan(&args.files, Scope::Everything, !args.allow_destructive, client).await?;
     execute::run(&changes, client).await?;
     match format {
-        OutputFormat::Json => print_json(&json!({ "changes": changes })),
+        OutputFormat::Json => print_json(&Report { changes: &changes, unlisted: None }),
         OutputFormat::Table if changes.is_empty() => print_text("nothing to change\n"),
         OutputFormat::Table => {
             print_text(&format!("{}applied {}\n", lines(&changes), counted(changes.len() as u64, "change")))
@@ -92,10 +100,9 @@ pub async fn diff(args: &DiffArgs, client: &Client, format: OutputFormat) -> Res
     let (objects, changes) = read_and_plan(&args.files, Scope::Preview, false, client).await?;
     let unlisted = if args.unlisted { Current::of_all(client).await?.unlisted(&objects) } else { Vec::new() };
     match format {
-        OutputFormat::Json if args.unlisted => {
-            print_json(&json!({ "changes": changes, "unlisted": unlisted }))?
+        OutputFormat::Json => {
+            print_json(&Report { changes: &changes, unlisted: args.unlisted.then_some(&unlisted) })?;
         }
-        OutputFormat::Json => print_json(&json!({ "changes": changes }))?,
         OutputFormat::Table => {
             let unlisted: String = unlisted.iter().map(|object| format!("? {}\n", escaped(object))).collect();
             print_text(&(lines(&changes) + &unlisted))?;

@@ -44,7 +44,7 @@ pub(super) struct Difference {
 pub(super) enum Step {
     CreateTopic(Topic),
     AlterTopic(Box<v1::AlterTopicConfigsRequest>),
-    AddPartitions(v1::AddPartitionsRequest),
+    AddPartitions(Box<v1::AddPartitionsRequest>),
     /// A queue comes in a later round than the one that gets its dead letters.
     CreateQueue {
         request: Arc<v1::CreateQueueRequest>,
@@ -55,7 +55,7 @@ pub(super) enum Step {
         add: Vec<v1::AccessRule>,
         remove: Vec<v1::AccessRule>,
     },
-    SetQuota(v1::Quota),
+    SetQuota(Box<v1::Quota>),
     SetPassword(String),
     DeleteUser,
     DeleteQueue,

@@ -84,11 +84,11 @@ async fn call_for(
     let called = match step {
         Step::CreateTopic(topic) => admin.create_topic(topic.request(name)).await.map(drop),
         Step::AlterTopic(request) => admin.alter_topic_configs(*request.clone()).await.map(drop),
-        Step::AddPartitions(request) => admin.add_partitions(request.clone()).await.map(drop),
+        Step::AddPartitions(request) => admin.add_partitions(*request.clone()).await.map(drop),
         Step::CreateQueue { request, .. } => admin.create_queue((**request).clone()).await.map(drop),
         Step::AlterQueue(request) => admin.alter_queue(*request.clone()).await,
         Step::ChangeRules { .. } => unreachable!("all rules change together"),
-        Step::SetQuota(quota) => set_quota(admin, quota.clone()).await,
+        Step::SetQuota(quota) => set_quota(admin, *quota.clone()).await,
         Step::SetPassword(password) => admin.set_user(name, password).await,
         Step::DeleteUser => admin.delete_user(name).await,
         Step::DeleteQueue => admin.delete_queue(name).await,

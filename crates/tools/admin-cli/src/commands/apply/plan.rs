@@ -127,7 +127,7 @@ async fn try_out(name: &str, step: &Step, scope: Scope, admin: &Admin) -> Result
             .await
             .map(drop),
         Step::AddPartitions(request) => {
-            admin.add_partitions(AddPartitionsRequest { validate_only, ..request.clone() }).await.map(drop)
+            admin.add_partitions(AddPartitionsRequest { validate_only, ..*request.clone() }).await.map(drop)
         }
         _ => Ok(()),
     }

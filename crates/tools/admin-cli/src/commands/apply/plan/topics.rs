@@ -26,7 +26,9 @@ pub(super) async fn plan(
         match (current.topics.get(name), wanted) {
             (None, None) => {}
             (None, Some(wanted)) => {
-                if let Some(other) = keys.insert(collision_key(name), name) {
+                if name.contains(['.', '_'])
+                    && let Some(other) = keys.insert(collision_key(name), name)
+                {
                     plan.refuse(
                         place,
                         format!("{name} and {other} differ only in '.' and '_'; rename one of them"),
@@ -144,12 +146,8 @@ fn resize(change: &mut Change, topic: &TopicDescription, is_keyed: bool, wanted:
             change.compare("partitions", Some(partitions.to_string()), Some(total_partitions.to_string()));
             change.dangers.push("with more partitions, keys move and lose their order");
             let (topic, topic_id) = (name.clone(), topic.topic_id.clone());
-            change.steps.push(Step::AddPartitions(v1::AddPartitionsRequest {
-                topic,
-                topic_id,
-                total_partitions,
-                ..Default::default()
-            }));
+            let request = v1::AddPartitionsRequest { topic, topic_id, total_partitions, ..Default::default() };
+            change.steps.push(Step::AddPartitions(Box::new(request)));
         }
         _ => {}
     }

@@ -130,9 +130,9 @@ fn set_quota(change: &mut Change, entity: Entity, old: Limits, new: Limits) {
     let shown = |limit: u64| (limit > 0).then(|| size_text(limit));
     change.compare("quota.produce", shown(old.produce), shown(new.produce));
     change.compare("quota.consume", shown(old.consume), shown(new.consume));
-    change
-        .steps
-        .extend((old != new).then(|| Step::SetQuota(quota_of(entity, Some(new.produce), Some(new.consume)))));
+    change.steps.extend(
+        (old != new).then(|| Step::SetQuota(quota_of(entity, Some(new.produce), Some(new.consume)).into())),
+    );
 }
 
 fn action(exists: bool, is_wanted: bool) -> Action {
