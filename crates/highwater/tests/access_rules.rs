@@ -98,6 +98,23 @@ fn a_deny_rule_closes_a_queue_whose_topic_has_another_name() {
 }
 
 #[test]
+fn a_deny_rule_closes_a_queue_whose_name_is_too_long_for_a_topic() {
+    let cluster = started();
+    let reader = create_user(&cluster, "reader", "--read *");
+    let queue = format!("pay{}", "給与".repeat(15));
+    for command in ["acl add reader create --topic *", "acl add reader all --topic pay* --deny"] {
+        cluster.admin(&words(command));
+    }
+    assert_refused(&cluster, &reader, &["queue", "create", &queue], "no right to create");
+    cluster.admin(&["queue", "create", &queue]);
+    cluster.admin(&["queue", "put", &queue, "secret"]);
+    let topics = cluster.admin(&["topic", "list"]);
+    let topic = topics.split_whitespace().find(|word| word.starts_with("_queue.--")).expect(&topics);
+    assert_refused(&cluster, &reader, &["queue", "take", &queue, "--count", "1"], "no right to");
+    assert_refused(&cluster, &reader, &["consume", topic, "--until-end"], "no right to");
+}
+
+#[test]
 fn a_deleted_user_loses_its_password_and_its_rights_but_no_denial_even_if_it_deletes_itself() {
     let cluster = started();
     let intern = create_user(&cluster, "intern", "--read news");

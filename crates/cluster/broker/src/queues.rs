@@ -224,6 +224,11 @@ impl Queues {
         image.hosts().queues().filter_map(|queue| with_topic(&image, queue)).collect()
     }
 
+    /// Returns the queue whose messages are in the topic with this name.
+    pub fn queue_of_named_topic(&self, name: &str) -> Option<QueueOnTopic> {
+        self.queue_of_topic(self.cluster.image().topic_by_name(name)?.id)
+    }
+
     /// Returns the queue whose messages are in a topic.
     pub fn queue_of_topic(&self, topic: TopicId) -> Option<QueueOnTopic> {
         let image = self.cluster.image();

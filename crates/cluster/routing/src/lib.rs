@@ -58,7 +58,9 @@ pub use queue_arguments::QUORUM_DELIVERY_LIMIT;
 pub use queue_setting::{Effect, Merge, QUEUE_SETTINGS, QueueSetting};
 pub use route::{Field, Routes, RoutingKeys};
 pub use routing::Routing;
-pub use topic_names::{is_derived_topic_name, queue_of_topic_name, topic_names_in_host, topic_names_of_queue};
+pub use topic_names::{
+    hides_queue_name, is_derived_topic_name, queue_of_topic_name, topic_names_in_host, topic_names_of_queue,
+};
 
 /// Name of the default exchange, which sends each message to the queue named by its routing key.
 pub const DEFAULT_EXCHANGE: &str = "";

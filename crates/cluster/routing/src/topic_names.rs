@@ -58,6 +58,11 @@ pub fn queue_of_topic_name(topic: &str) -> Option<String> {
     String::from_utf8(queue).ok()
 }
 
+/// Returns whether a topic's name has an id in place of its queue's name, so that only the metadata leads back to the queue.
+pub fn hides_queue_name(topic: &str) -> bool {
+    topic.strip_prefix(DERIVED_PREFIX).is_some_and(|derived| derived.contains("--"))
+}
+
 /// Returns whether a name has the form that is derived from the name of a queue.
 pub fn is_derived_topic_name(name: &TopicName) -> bool {
     name.collision_key().starts_with(DERIVED_PREFIX_KEY)

@@ -181,6 +181,10 @@ impl QueueSession {
                     alias: denied_names(found).nth(1).map(Cow::from),
                 }
             }
+            // The name of its topic may not show that of the queue.
+            None if self.host().is_default() && self.rights().is_denied(A::OPERATION, name) => {
+                Target { named: Some(named), topic: name.into(), alias: None }
+            }
             None => {
                 let alias = topic_names_in_host(self.host(), name, NO_TOPIC)
                     .next()

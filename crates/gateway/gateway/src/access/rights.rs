@@ -12,6 +12,7 @@ use highwater_access::{
     ResourceKind,
 };
 use highwater_broker::{AccessRecords, Broker, BrokerError};
+use highwater_routing::{Queue, hides_queue_name};
 use highwater_types::dynamic_settings::{SUBJECT_MAPPING, SUPER_USERS};
 use highwater_types::wording::{escaped, name_list};
 use highwater_types::{ErrorCode, TimestampMs};
@@ -225,14 +226,20 @@ impl Rights {
     pub fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let Some(limited) = &self.0 else { return true };
         let records = limited.records();
+        let queue = limited.hidden_queue(resource);
         match self.requester() {
             Some(user) => {
                 (records.rules.allows(user, limited.host, operation, resource) || limited.is_administrator())
                     && limited.is_valid(&records)
+                    && !queue.is_some_and(|queue| self.is_denied(operation, &queue.name))
             }
             None => {
+                let allows = |resource: Resource<'_>| {
+                    records.rules.allows_anonymous(self.claimed_user(), limited.host, operation, resource)
+                };
                 limited.is_anonymous()
-                    && records.rules.allows_anonymous(self.claimed_user(), limited.host, operation, resource)
+                    && allows(resource)
+                    && queue.is_none_or(|queue| allows(Resource::topic(&queue.name)))
             }
         }
     }
@@ -378,6 +385,15 @@ impl Limited {
 
     fn records(&self) -> Arc<AccessRecords> {
         self.broker.cluster().access()
+    }
+
+    /// Returns the queue of the host `/` whose name is too long to be part of its topic's. A deny rule can name that queue.
+    fn hidden_queue(&self, resource: Resource<'_>) -> Option<Arc<Queue>> {
+        if resource.kind != ResourceKind::Topic || !hides_queue_name(resource.name) {
+            return None;
+        }
+        let queue = self.broker.queues().queue_of_named_topic(resource.name)?.queue;
+        queue.host.is_default().then_some(queue)
     }
 
     fn is_anonymous(&self) -> bool {

@@ -109,13 +109,9 @@ impl QueueSession {
             return self.check_policy_sources(policy);
         }
         self.check_policy_change()?;
-        let effects =
-            [(Operation::AlterConfigs, true), (Operation::Delete, policy.definition().contains_key("expires"))];
-        for (operation, has_effect) in effects {
-            if has_effect && rights.is_denied_in(operation, host) {
-                return Err(rights
-                    .refuse(&format_args!("a rule denies `{operation}` on topics of vhost '{host}': policy")));
-            }
+        self.check_policy_effect(Operation::AlterConfigs)?;
+        if policy.definition().contains_key("expires") {
+            self.check_policy_effect(Operation::Delete)?;
         }
         let key = settings.dead_letter_routing_key.as_deref();
         // A routing key alone can join the exchange that a queue names itself.
@@ -145,13 +141,19 @@ impl QueueSession {
     /// Checks that no rule denies the client to read a queue of the host. Any limit can turn the messages of a future queue
     /// into dead letters, and so can a deletion that lets another policy apply.
     pub fn check_policy_change(&self) -> Result<(), BrokerError> {
-        let (rights, host) = (self.rights(), self.host());
-        if rights.is_denied_in(Operation::Read, host) {
-            return Err(
-                rights.refuse(&format_args!("a rule denies `read` on topics of vhost '{host}': policy"))
-            );
+        self.check_policy_effect(Operation::Read)
+    }
+
+    /// Checks that no rule denies the client an operation that a policy could perform on any queue of the host.
+    fn check_policy_effect(&self, operation: Operation) -> Result<(), BrokerError> {
+        let host = self.host();
+        if !self.rights().is_denied_in(operation, host) {
+            return Ok(());
         }
-        Ok(())
+        Err(self.rights().refuse(&format_args!(
+            "a rule denies `{operation}` on some queues of vhost '{host}', and a policy can apply to any of them, so \
+             changes of its policies are"
+        )))
     }
 
     /// Checks that no rule forbids an administrator to delete the topics of the host's queues.
