@@ -124,6 +124,8 @@ impl FeatureLevel {
     /// A queue is deleted only if it has stayed empty or unused, knows of its delayed messages, and can be brought back.
     /// Older nodes cannot decode the commands, and would forget the queue.
     pub const CAREFUL_QUEUE_DELETIONS: Self = Self(22);
+    /// A node asks a leader for a page with `FetchPage`, which older nodes do not have.
+    pub const PAGE_FETCHES: Self = Self(22);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every

@@ -171,6 +171,11 @@ impl Cluster {
         self.metadata.watch_topics()
     }
 
+    /// Returns whether every node answers the internal call `FetchPage`.
+    pub fn all_nodes_fetch_pages(&self) -> bool {
+        self.image().has_level(FeatureLevel::PAGE_FETCHES)
+    }
+
     /// Returns whether this cluster was filled from a backup.
     pub fn is_restored(&self) -> bool {
         self.image().backup().restored_from.is_some()

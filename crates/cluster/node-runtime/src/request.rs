@@ -115,6 +115,13 @@ pub struct OffsetLookup {
     pub query: OffsetQuery,
 }
 
+impl OffsetLookup {
+    /// Returns a lookup that any leader may answer.
+    pub fn new(partition: PartitionIndex, query: OffsetQuery) -> Self {
+        Self { partition, leader_epoch: None, query }
+    }
+}
+
 /// Result of an offset query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FoundOffset {

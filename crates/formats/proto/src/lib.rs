@@ -8,6 +8,7 @@ mod error_detail;
 mod grpc_status_code;
 mod log_ends;
 mod unary;
+mod unary_call;
 
 /// Package `highwater.v1`: messages, clients and server traits.
 #[allow(missing_docs, unreachable_pub, clippy::all, rustdoc::all)]
@@ -25,6 +26,7 @@ pub mod internal {
 
 pub use error_detail::ERROR_DOMAIN;
 pub use unary::EncodedFields;
+pub use unary_call::{Dispatch, Served, Serves, UnaryCall, call};
 
 /// Metadata key. With the value "true", a node sends empty responses on a quiet `ProduceStream`, `CommitStream` or
 /// `ReceiveReplies`, so that proxies keep it open.

@@ -1,6 +1,6 @@
-//! The `ForwardService`: executes the calls that another node sends on one stream.
+//! The `ForwardService`: fetches pages for another node, and executes the calls that it sends on one stream.
 //!
-//! Each call is admitted, counted, traced and logged as if it had come by itself.
+//! Each of those is admitted, counted, traced and logged as if it had come by itself.
 
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _};
@@ -11,7 +11,7 @@ use highwater_listener::connection::{ConnectionInfo, Entrance};
 use highwater_proto::internal::v1::forward_request::Call;
 use highwater_proto::internal::v1::forward_response::Outcome;
 use highwater_proto::internal::v1::forward_service_server::ForwardService;
-use highwater_proto::internal::v1::{ForwardRequest, ForwardResponse};
+use highwater_proto::internal::v1::{FetchPageRequest, FetchPageResponse, ForwardRequest, ForwardResponse};
 use highwater_proto::v1;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use prost::Message as _;
@@ -28,6 +28,15 @@ const READ_KEY: &str = "/highwater.internal.v1.ClusterService/ReadKey";
 #[highwater_macros::grpc_service]
 impl ForwardService for Api {
     type ForwardStream = BoxStream<'static, Result<ForwardResponse, Status>>;
+
+    async fn fetch_page(
+        &self,
+        request: Request<FetchPageRequest>,
+    ) -> Result<Response<FetchPageResponse>, Status> {
+        let connection = ConnectionInfo::of(&request);
+        let (page, bytes) = self.session(&request).fetch_page(request.into_inner()).await.map_err(status)?;
+        Ok(self.counted(page, bytes, connection.as_ref()))
+    }
 
     async fn forward(
         &self,

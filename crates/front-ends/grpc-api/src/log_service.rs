@@ -63,11 +63,7 @@ impl LogService for Api {
             record_topic(&first.topic);
         }
         let (answer, bytes) = session.fetch(request).await.map_err(status)?;
-        let outbound = OutboundPermits::default();
-        outbound.add(OutboundPermit::new(&self.outbound, bytes, connection.as_ref()));
-        let mut response = Response::new(answer);
-        response.extensions_mut().insert(outbound);
-        Ok(response)
+        Ok(self.counted(answer, bytes, connection.as_ref()))
     }
 
     async fn subscribe(
@@ -102,5 +98,21 @@ impl LogService for Api {
             producer_id: identity.id.0,
             producer_epoch: i32::from(identity.epoch.0),
         }))
+    }
+}
+
+impl Api {
+    /// Returns a response whose records count toward the outbound budget until they are sent.
+    pub(crate) fn counted<T>(
+        &self,
+        message: T,
+        bytes: usize,
+        connection: Option<&ConnectionInfo>,
+    ) -> Response<T> {
+        let outbound = OutboundPermits::default();
+        outbound.add(OutboundPermit::new(&self.outbound, bytes, connection));
+        let mut response = Response::new(message);
+        response.extensions_mut().insert(outbound);
+        response
     }
 }

@@ -15,7 +15,6 @@ mod tail;
 mod write;
 
 use highwater_gateway::forward::Origin;
-use highwater_gateway::leader_calls::{Effect, LeaderCalls, Place};
 use highwater_proto::v1;
 use highwater_proto::v1::describe_topics_result::Result as Described;
 use highwater_types::limits::ELECTION_PATIENCE;
@@ -38,7 +37,7 @@ pub(crate) async fn read(caller: &Caller, request: v1::ReadRecordsRequest) -> Re
     let waits_until = Instant::now() + wait_time(request.wait_ms)?;
     let session = caller.api.gateway.session(caller.rights.clone(), Origin::Client);
     // The reader is kept, because a start at the latest record would otherwise move on.
-    let (mut reader, mut patience) = (None, session.leader_calls().patience());
+    let (mut reader, mut patience) = (None, session.patience());
     loop {
         let attempt = async {
             let reader = match &mut reader {
@@ -48,18 +47,10 @@ pub(crate) async fn read(caller: &Caller, request: v1::ReadRecordsRequest) -> Re
             reader.next_page(waits_until.saturating_duration_since(Instant::now())).await
         };
         match attempt.await {
-            Err(failure)
-                if awaits_election(session.leader_calls(), &failure.detail) && patience.pause().await => {}
+            Err(failure) if patience.pause_after_read(&failure.detail).await => {}
             page => return page,
         }
     }
-}
-
-fn awaits_election(calls: LeaderCalls<'_>, error: &v1::ErrorDetail) -> bool {
-    let failed = error.partition.zip(error.error_code());
-    failed.is_some_and(|(partition, code)| {
-        calls.may_repeat(Place::Partition(&error.topic, partition), Effect::Read, code)
-    })
 }
 
 pub(crate) async fn erase(

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::access::{Access, Principal, Rights};
-use crate::forward::{Forwarding, PooledClient, await_response, deadline_after};
+use crate::forward::{Forwarding, Within};
 use crate::leader_calls::Effect;
 
 /// A working day.
@@ -133,9 +133,7 @@ impl<'a> BrowserLogins<'a> {
         Box::pin(async move {
             // If the issuer is gone, this node does not know the secret, and the user logs in again.
             let Some(issuer) = issuer else { return self.use_here(request) };
-            let PooledClient { mut client, slot: _slot } = self.forwarding.cluster(&issuer)?;
-            let call = client.use_browser_login(self.forwarding.request(request));
-            await_response(&issuer, Effect::Read, deadline_after(Duration::from_secs(1)), call).await
+            self.forwarding.call(&issuer, Effect::Read, request, Within::work(Duration::from_secs(1))).await
         })
     }
 }

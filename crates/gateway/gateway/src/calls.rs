@@ -6,12 +6,12 @@
 pub mod added_partitions;
 pub mod authorize;
 mod compaction;
-pub mod delete_records;
+mod delete_records;
 pub mod describe_topics;
 mod erase_key;
-pub mod fetch;
+mod fetch;
 pub mod groups;
-pub mod list_offsets;
+mod list_offsets;
 pub mod produce;
 pub mod produce_stream;
 mod recover_partition;
@@ -20,53 +20,34 @@ pub mod write;
 use std::time::Duration;
 
 use highwater_broker::{BrokerError, LeaderHint};
-use highwater_proto::v1::admin_service_client::AdminServiceClient;
+use highwater_proto::UnaryCall;
 use highwater_types::limits::ADMIN_TIMEOUT_MS;
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use crate::Session;
-use crate::forward::{Forwarding, PooledClient, await_response, deadline_after};
+use crate::forward::Within;
 use crate::leader_calls::{Effect, Place};
 
-type AdminClient = AdminServiceClient<Channel>;
+const WITHIN: Within = Within::work(Duration::from_millis(ADMIN_TIMEOUT_MS));
 
 impl Session {
-    /// Executes a call of the `AdminService` at a partition's leader: `here` if that is this node, and otherwise `there`.
-    async fn administer<M: Clone, A, Here, There>(
+    /// Executes a call at a partition's leader: `here` if that is this node.
+    async fn administer<R: UnaryCall, Here>(
         &self,
         place: Place<'_>,
         effect: Effect,
-        message: &M,
+        request: &R,
         here: impl Fn() -> Here,
-        there: impl Fn(AdminClient, Request<M>) -> There,
-    ) -> Result<A, BrokerError>
+    ) -> Result<R::Response, BrokerError>
     where
-        Here: Future<Output = Result<A, BrokerError>>,
-        There: Future<Output = Result<Response<A>, Status>>,
+        Here: Future<Output = Result<R::Response, BrokerError>>,
     {
-        let (here, there) = (&here, &there);
-        let attempt = |leader| async move {
+        let here = &here;
+        let attempt = |leader: Option<LeaderHint>| async move {
             match leader {
                 None => here().await,
-                Some(leader) => administer_at(&self.forwarding, &leader, effect, message.clone(), there).await,
+                Some(leader) => self.forwarding.call(&leader, effect, request.clone(), WITHIN).await,
             }
         };
         self.leader_calls().call(place, effect, attempt).await
     }
-}
-
-async fn administer_at<M, A, F>(
-    forwarding: &Forwarding,
-    node: &LeaderHint,
-    effect: Effect,
-    message: M,
-    call: impl FnOnce(AdminClient, Request<M>) -> F,
-) -> Result<A, BrokerError>
-where
-    F: Future<Output = Result<Response<A>, Status>>,
-{
-    let PooledClient { client, slot: _slot } = forwarding.admin(node)?;
-    let deadline = deadline_after(Duration::from_millis(ADMIN_TIMEOUT_MS));
-    await_response(node, effect, deadline, call(client, forwarding.request(message))).await
 }

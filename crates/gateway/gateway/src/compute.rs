@@ -98,6 +98,13 @@ pub async fn polled_in_place<T>(future: impl Future<Output = T>) -> T {
     poll_fn(|context| in_place(|| future.as_mut().poll(context))).await
 }
 
+/// Keeps work on many bytes from delaying other tasks. The memory for requests bounds how much of it runs at a time.
+pub(crate) fn sized<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
+    /// Records of this size are encoded or checked within a few milliseconds.
+    const SHORT_WORK_BYTES_MAX: usize = 4 << 20;
+    if bytes > SHORT_WORK_BYTES_MAX { in_place(work) } else { work() }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;

@@ -5,6 +5,7 @@
 pub mod broker_error;
 pub mod encoded_records;
 pub mod node_report;
+pub(crate) mod offsets;
 pub mod record_format;
 pub mod topic_description;
 
@@ -12,8 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::{
-    BrokerError, Fetched, FirstSequence, InTransaction, NewRecord, PartitionRef, ProduceData, Produced,
-    TopicRef,
+    BrokerError, FirstSequence, InTransaction, NewRecord, PartitionRef, ProduceData, Produced, TopicRef,
 };
 use highwater_proto::v1;
 use highwater_records::{BatchHeader, Header};
@@ -49,6 +49,11 @@ pub fn topic_id(text: &str) -> Result<TopicId, BrokerError> {
         let shown: String = text.chars().take(40).collect();
         BrokerError::invalid_request(format!("topic_id '{shown}' is not a UUID"))
     })
+}
+
+/// Converts a topic id for a message, in which it is empty if it is unknown.
+pub fn id_text(id: Option<TopicId>) -> String {
+    id.map(|id| id.to_string()).unwrap_or_default()
 }
 
 /// Parses a cluster id.
@@ -126,8 +131,7 @@ pub(crate) fn produce_data(
     data: Option<v1::produce_request::Data>,
     transactional_id: String,
 ) -> Result<ProduceData, BrokerError> {
-    let within =
-        (!transactional_id.is_empty()).then_some(InTransaction { id: transactional_id, is_announced: false });
+    let within = in_transaction(transactional_id);
     let is_transactional =
         |batch| BatchHeader::parse(batch).is_ok_and(|header| header.attributes.is_transactional());
     if within.is_some()
@@ -141,23 +145,27 @@ pub(crate) fn produce_data(
         Some(v1::produce_request::Data::Batch(batch)) => {
             Ok(ProduceData::Batch(batch, FirstSequence::Zero, within))
         }
-        Some(v1::produce_request::Data::Records(list)) => {
-            if list.records.is_empty() {
-                return Err(BrokerError::invalid_request("the request holds no records"));
-            }
-            let records = list.records.into_iter().enumerate();
-            records
-                .map(|(index, record)| new_record(index, record))
-                .collect::<Result<_, _>>()
-                .map(ProduceData::Records)
-        }
+        Some(v1::produce_request::Data::Records(list)) => new_records(list.records).map(ProduceData::Records),
         None => Err(BrokerError::invalid_request("neither batch nor records is set")),
     }
+}
+
+/// Returns the transaction of a request, if it has a transactional id.
+pub(crate) fn in_transaction(id: String) -> Option<InTransaction> {
+    (!id.is_empty()).then_some(InTransaction { id, is_announced: false })
 }
 
 /// Returns the producer of a transaction. An epoch that is out of range matches none.
 pub fn producer(handle: &v1::TransactionHandle) -> Producer {
     Producer::new(ProducerId(handle.producer_id), ProducerEpoch(handle.producer_epoch.try_into().unwrap_or(-1)))
+}
+
+/// Converts records that are to be appended.
+pub fn new_records(records: Vec<v1::Record>) -> Result<Vec<NewRecord>, BrokerError> {
+    if records.is_empty() {
+        return Err(BrokerError::invalid_request("the request holds no records"));
+    }
+    records.into_iter().enumerate().map(|(index, record)| new_record(index, record)).collect()
 }
 
 fn new_record(index: usize, record: v1::Record) -> Result<NewRecord, BrokerError> {
@@ -185,21 +193,6 @@ pub(crate) fn produced(produced: &Produced) -> v1::ProduceResponse {
     }
 }
 
-/// Converts fetched batches for a response.
-pub fn batches(fetched: Fetched) -> v1::RecordData {
-    v1::RecordData {
-        // Clients compare their position with this field to see whether they have reached the end.
-        high_watermark: fetched.readable_end().0,
-        held_back: fetched.held_back(),
-        batches: fetched.batches,
-        records: Vec::new(),
-        next_offset: fetched.next_offset.0,
-        log_start_offset: fetched.log_start.0,
-        high_watermark_is_exact: fetched.high_watermark_is_exact,
-        leader_epoch: write_epoch(fetched.leader_epoch),
-    }
-}
-
 /// Converts a leader epoch for a response. Returns `None` if it is negative, which stands for no epoch.
 pub fn write_epoch(epoch: LeaderEpoch) -> Option<u64> {
     u64::try_from(epoch.0).ok()
@@ -209,6 +202,11 @@ pub fn write_epoch(epoch: LeaderEpoch) -> Option<u64> {
 pub fn read_epoch(epoch: u64) -> Result<LeaderEpoch, BrokerError> {
     let wrong = |_| BrokerError::invalid_request(format!("{epoch} is not a leader epoch"));
     i32::try_from(epoch).map(LeaderEpoch).map_err(wrong)
+}
+
+/// Converts a leader epoch from another node's response.
+pub fn known_epoch(epoch: Option<u64>) -> Option<LeaderEpoch> {
+    read_epoch(epoch?).ok()
 }
 
 /// Converts an offset from a request. Rejects negative offsets.

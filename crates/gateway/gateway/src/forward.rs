@@ -18,19 +18,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_broker::{Broker, BrokerError, KnownNodes, LeaderHint, Location};
-use highwater_proto::internal::v1::activity_service_client::ActivityServiceClient;
-use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
-use highwater_proto::internal::v1::share_group_service_client::ShareGroupServiceClient;
-use highwater_proto::v1;
-use highwater_proto::v1::admin_service_client::AdminServiceClient;
-use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
-use highwater_proto::v1::monitor_service_client::MonitorServiceClient;
+use highwater_proto::{UnaryCall, v1};
 use highwater_types::topic_name::DELAYED_TOPIC;
 use highwater_types::{ErrorCode, NodeId, PartitionIndex, limits};
 use http::HeaderMap;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
+use tonic::client::Grpc;
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, ConnectError, Request, Response, Status};
@@ -103,6 +98,26 @@ pub struct PooledClient<C> {
     pub slot: CallSlot,
 }
 
+/// The time that another node has for a call.
+#[derive(Debug, Clone, Copy)]
+pub struct Within {
+    /// For executing it.
+    pub work: Duration,
+    /// For which the request lets it wait before that, as in a long poll.
+    pub wait: Duration,
+}
+
+impl Within {
+    /// Returns the time for a call that does not wait.
+    pub const fn work(work: Duration) -> Self {
+        Self { work, wait: Duration::ZERO }
+    }
+
+    fn deadline(self) -> Instant {
+        deadline_after(self.work.saturating_add(self.wait))
+    }
+}
+
 impl Forwarding {
     /// Creates an instance for calls forwarded by `node`. Connections are opened on first use.
     pub fn new(node: NodeId, dial: Dial, known: KnownNodes, received_bytes_max: usize) -> Self {
@@ -114,17 +129,6 @@ impl Forwarding {
     /// Returns an instance that forwards the calls of one client. It shares the connections.
     pub fn on_behalf_of(&self, sender: &Rights) -> Self {
         Self { node: self.node, sender: sender.clone(), shared: Arc::clone(&self.shared) }
-    }
-
-    /// Returns the node to which a call must be forwarded. Returns `None` if this node leads the partition,
-    /// the leader is unknown, or the call has already been forwarded.
-    pub fn target(broker: &Broker, origin: Origin, topic: &str, partition: u32) -> Option<LeaderHint> {
-        match origin {
-            Origin::Client | Origin::ThisNode => {
-                broker.partitions().leader_elsewhere(topic, PartitionIndex(partition))
-            }
-            Origin::Node => None,
-        }
     }
 
     /// Determines where a produce request can be executed. A forwarded request is always executed on this node.
@@ -159,76 +163,44 @@ impl Forwarding {
         caller::name_in(headers, &self.sender);
     }
 
-    /// Returns a client for `LogService` calls with small responses.
-    pub fn log(&self, leader: &LeaderHint) -> Result<PooledClient<LogServiceClient<Channel>>, BrokerError> {
+    /// Makes a call with a small response.
+    pub async fn call<R: UnaryCall>(
+        &self,
+        node: &LeaderHint,
+        effect: Effect,
+        request: R,
+        within: Within,
+    ) -> Result<R::Response, BrokerError> {
+        let (channel, _slot) = self.shared.pool.channel(&node.address, Lane::of(within.wait))?;
+        let call = highwater_proto::call(grpc_client!(Grpc, channel), self.request(request));
+        await_response(node, effect, within.deadline(), Box::pin(call)).await
+    }
+
+    /// Makes a call that reads records. They count toward the connection pool's inbound budget while they arrive.
+    pub(crate) async fn read<R: UnaryCall>(
+        &self,
+        node: &LeaderHint,
+        request: R,
+        within: Within,
+    ) -> Result<R::Response, BrokerError> {
+        let (channel, _slot) = self.shared.pool.metered(&node.address, Lane::of(within.wait))?;
+        let call = highwater_proto::call(grpc_client!(Grpc, channel), self.request(request));
+        await_response(node, Effect::Read, within.deadline(), Box::pin(call)).await
+    }
+
+    /// Returns a client for a stream of produce requests.
+    fn log(&self, leader: &LeaderHint) -> Result<PooledClient<LogServiceClient<Channel>>, BrokerError> {
         let (channel, slot) = self.shared.pool.channel(&leader.address, Lane::Prompt)?;
         Ok(PooledClient { client: grpc_client!(LogServiceClient, channel), slot })
     }
 
-    /// Returns a client for `LogService` calls that return records. Memory for the records is reserved in the
-    /// connection pool's inbound budget. The other node may `wait` for them.
-    pub fn records(
+    /// Returns a client for a subscription. Its records count toward the connection pool's inbound budget.
+    pub fn subscriber(
         &self,
         leader: &LeaderHint,
-        wait: Duration,
     ) -> Result<PooledClient<LogServiceClient<Metered>>, BrokerError> {
-        let (channel, slot) = self.shared.pool.metered(&leader.address, Lane::of(wait))?;
+        let (channel, slot) = self.shared.pool.metered(&leader.address, Lane::of(Duration::MAX))?;
         Ok(PooledClient { client: grpc_client!(LogServiceClient, channel), slot })
-    }
-
-    /// Returns a client for `AdminService` calls.
-    pub(crate) fn admin(
-        &self,
-        leader: &LeaderHint,
-    ) -> Result<PooledClient<AdminServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.shared.pool.channel(&leader.address, Lane::Prompt)?;
-        Ok(PooledClient { client: grpc_client!(AdminServiceClient, channel), slot })
-    }
-
-    pub(crate) fn cluster(
-        &self,
-        node: &LeaderHint,
-    ) -> Result<PooledClient<ClusterServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.shared.pool.channel(&node.address, Lane::Prompt)?;
-        Ok(PooledClient { client: grpc_client!(ClusterServiceClient, channel), slot })
-    }
-
-    /// Returns a client for `MonitorService` calls.
-    pub fn monitor(
-        &self,
-        node: &LeaderHint,
-    ) -> Result<PooledClient<MonitorServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.shared.pool.channel(&node.address, Lane::Prompt)?;
-        Ok(PooledClient { client: grpc_client!(MonitorServiceClient, channel), slot })
-    }
-
-    /// Returns a client for `ActivityService` calls.
-    pub fn activity(
-        &self,
-        node: &LeaderHint,
-    ) -> Result<PooledClient<ActivityServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.shared.pool.channel(&node.address, Lane::Prompt)?;
-        Ok(PooledClient { client: grpc_client!(ActivityServiceClient, channel), slot })
-    }
-
-    /// Returns a client for `ShareGroupService` calls. The other node may `wait` before it responds.
-    pub fn share_groups(
-        &self,
-        coordinator: &LeaderHint,
-        wait: Duration,
-    ) -> Result<PooledClient<ShareGroupServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.shared.pool.channel(&coordinator.address, Lane::of(wait))?;
-        Ok(PooledClient { client: grpc_client!(ShareGroupServiceClient, channel), slot })
-    }
-
-    /// Returns a client for `GroupService` calls. The other node may `wait` before it responds.
-    pub(crate) fn groups(
-        &self,
-        leader: &LeaderHint,
-        wait: Duration,
-    ) -> Result<PooledClient<GroupServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.shared.pool.channel(&leader.address, Lane::of(wait))?;
-        Ok(PooledClient { client: grpc_client!(GroupServiceClient, channel), slot })
     }
 }
 

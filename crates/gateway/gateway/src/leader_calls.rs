@@ -4,9 +4,17 @@
 //! A paused node neither answers nor closes its connections. For example, node 1 sends a read to node 3, which has just
 //! been paused. After 0.7 s, node 2 leads the partition. Node 1 notices that at its next check, and asks node 2.
 //!
+//! The calls take and return the broker's types, and check no rights. Only a call to another node becomes protobuf.
+//!
 //! Invariants:
 //! - A call with [`Effect::Once`] is repeated only after an error that says that it has had no effect.
 //! - Only the node that a client has called repeats a call.
+
+mod append;
+mod delete_records;
+mod fetch;
+mod list_offsets;
+mod read_key;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,12 +22,19 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use highwater_broker::{Broker, BrokerError, LeaderHint};
 use highwater_consumer_groups::GroupName;
-use highwater_types::limits::ELECTION_PATIENCE;
+use highwater_proto::{UnaryCall, v1};
+use highwater_types::limits::{ELECTION_PATIENCE, GROUP_CALL_TIMEOUT_MS};
 use highwater_types::{Backoff, ErrorCode, NodeId, PartitionIndex};
 use tokio::time::{Instant, sleep};
 
+pub use self::append::{BatchTerms, Payload};
+pub use self::fetch::{FetchFormat, PartitionFetch};
+pub(crate) use self::fetch::{LocalFetch, fetch_here};
+pub use self::read_key::KeyRead;
 use crate::Session;
-use crate::forward::{Forwarding, LeaderPart, Origin, missing_result, response_lost, split_by_leader};
+use crate::forward::{
+    Forwarding, LeaderPart, Origin, Within, missing_result, response_lost, split_by_leader, timed_out,
+};
 
 /// Time until the first look at whether a silent node still leads, and the longest between later ones. Most calls are
 /// answered before the first, and a long poll should cost little.
@@ -63,28 +78,40 @@ pub enum Place<'a> {
 /// Calls leaders for one sender. A leader of `None` is this node, which also says why if no leader is known.
 #[derive(Clone, Copy)]
 pub struct LeaderCalls<'a> {
-    broker: &'a Broker,
+    pub(crate) broker: &'a Broker,
+    forwarding: &'a Forwarding,
     origin: Origin,
 }
 
 /// Decides for how long one call is repeated.
 pub struct Patience<'a> {
     calls: LeaderCalls<'a>,
-    /// When it ends, and its pauses. Most calls never need them.
-    waiting: Option<(Instant, Backoff)>,
+    /// Most calls never fail, so they need neither the time nor the pauses.
+    ends_at: Option<Instant>,
+    backoff: Option<Backoff>,
 }
 
 impl Session {
+    /// Returns the patience for work of this sender that consists of several calls.
+    pub fn patience(&self) -> Patience<'_> {
+        self.leader_calls().patience()
+    }
+
     /// Returns what calls leaders for this sender.
-    pub fn leader_calls(&self) -> LeaderCalls<'_> {
-        LeaderCalls::new(&self.broker, self.origin)
+    pub(crate) fn leader_calls(&self) -> LeaderCalls<'_> {
+        LeaderCalls::new(&self.broker, &self.forwarding, self.origin)
     }
 }
 
 impl<'a> LeaderCalls<'a> {
     /// A call from another node is executed here, and is not repeated.
-    pub fn new(broker: &'a Broker, origin: Origin) -> Self {
-        Self { broker, origin }
+    pub fn new(broker: &'a Broker, forwarding: &'a Forwarding, origin: Origin) -> Self {
+        Self { broker, forwarding, origin }
+    }
+
+    /// Returns the calls that this node makes for itself.
+    pub fn of_node(broker: &'a Broker, forwarding: &'a Forwarding) -> Self {
+        Self::new(broker, forwarding, Origin::ThisNode)
     }
 
     /// Makes a call, and repeats it through an election as far as its effect allows. Cancel-safe if `attempt` is.
@@ -114,12 +141,41 @@ impl<'a> LeaderCalls<'a> {
         }
     }
 
+    /// Repeats work that consists of several calls after any retriable error, for at most `limit`. It goes on while the
+    /// node stops, because such work can give back what a client has held.
+    pub async fn repeat<T, F>(self, limit: Duration, mut attempt: impl FnMut() -> F) -> Result<T, BrokerError>
+    where
+        F: Future<Output = Result<T, BrokerError>>,
+    {
+        let (ends_at, mut backoff) = (Instant::now() + limit, self.backoff());
+        loop {
+            match attempt().await {
+                Err(error) if error.code.is_retriable() && Instant::now() < ends_at => {
+                    sleep(backoff.next_wait()).await
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Sends one request to another node that coordinates a group, and may hold back its answer for `wait`.
+    pub async fn ask_coordinator<R: UnaryCall>(
+        self,
+        node: &LeaderHint,
+        effect: Effect,
+        request: R,
+        wait: Duration,
+    ) -> Result<R::Response, BrokerError> {
+        let within = Within { work: Duration::from_millis(GROUP_CALL_TIMEOUT_MS), wait };
+        self.forwarding.call(node, effect, request, within).await
+    }
+
     /// Like [`LeaderCalls::call`], for several partitions of a topic. `attempt` gets the positions in `partitions` that one
     /// node leads, and returns an outcome for each. Only those that have failed are repeated.
     ///
     /// # Errors
     /// Fails as a whole if the request is invalid, or if this node refuses all of it.
-    pub async fn call_each<T, F>(
+    async fn call_each<T, F>(
         self,
         topic: &str,
         partitions: &[u32],
@@ -181,7 +237,12 @@ impl<'a> LeaderCalls<'a> {
 
     /// Like [`LeaderCalls::leader`], for a partition.
     pub fn partition_leader(self, topic: &str, index: u32) -> Option<LeaderHint> {
-        Forwarding::target(self.broker, self.origin, topic, index)
+        match self.origin {
+            Origin::Client | Origin::ThisNode => {
+                self.broker.partitions().leader_elsewhere(topic, PartitionIndex(index))
+            }
+            Origin::Node => None,
+        }
     }
 
     /// Waits for the answer to one attempt, unless it can no longer be expected from `leader`.
@@ -214,6 +275,23 @@ impl<'a> LeaderCalls<'a> {
         }
     }
 
+    /// Gives up work that depends on a partition's leader, even on this node, as soon as there is another one.
+    pub async fn unless_replaced<T>(
+        self,
+        topic: &str,
+        index: u32,
+        work: impl Future<Output = Result<T, BrokerError>>,
+    ) -> Result<T, BrokerError> {
+        let asked = self.partition_leader(topic, index);
+        tokio::select! {
+            biased;
+            outcome = work => outcome,
+            () = self.until_replaced(Place::Partition(topic, index), asked.as_ref()) => {
+                Err(BrokerError::new(ErrorCode::LeaderNotAvailable, "the partition has a new leader; try again"))
+            }
+        }
+    }
+
     /// Completes once `leader` no longer leads. Cancel-safe.
     pub async fn until_replaced(self, place: Place<'_>, leader: Option<&LeaderHint>) {
         match place {
@@ -230,14 +308,26 @@ impl<'a> LeaderCalls<'a> {
         }
     }
 
-    /// Completes once a node no longer answers pings. Cancel-safe.
-    pub(crate) async fn until_unreachable(self, node: NodeId) {
+    /// Waits for a read of what one node knows, as long as that node answers pings.
+    pub(crate) async fn while_reachable<T>(
+        self,
+        node: &LeaderHint,
+        read: impl Future<Output = Result<T, BrokerError>>,
+    ) -> Result<T, BrokerError> {
+        tokio::select! {
+            biased;
+            answer = read => answer,
+            () = self.until_unreachable(node.node) => Err(timed_out(node, Effect::Read)),
+        }
+    }
+
+    async fn until_unreachable(self, node: NodeId) {
         until(|| !self.broker.cluster().is_reachable(node)).await;
     }
 
     /// Returns whether a call that has failed with this code is harmless to repeat, and may soon succeed. Without a majority
     /// of the replicas, there will be no election, and the client should hear of it at once.
-    pub fn may_repeat(self, place: Place<'_>, effect: Effect, code: ErrorCode) -> bool {
+    pub(crate) fn may_repeat(self, place: Place<'_>, effect: Effect, code: ErrorCode) -> bool {
         effect.allows_repeat_after(code)
             && match place {
                 Place::Partition(topic, index) => {
@@ -252,23 +342,39 @@ impl<'a> LeaderCalls<'a> {
         Effect::Read.allows_repeat_after(code) && self.broker.groups().can_elect_all()
     }
 
-    /// Returns the patience for a call that its caller repeats itself.
+    /// Returns the patience for a call that its caller repeats itself. An election is counted from the first failure.
     pub fn patience(self) -> Patience<'a> {
-        Patience { calls: self, waiting: None }
+        Patience { calls: self, ends_at: None, backoff: None }
+    }
+
+    /// Like [`LeaderCalls::patience`], with a deadline.
+    pub fn patience_until(self, ends_at: Instant) -> Patience<'a> {
+        Patience { ends_at: Some(ends_at), ..self.patience() }
+    }
+
+    /// Returns the pauses between the attempts to reach a leader.
+    pub fn backoff(self) -> Backoff {
+        Backoff::new(PAUSES.0, PAUSES.1, Arc::clone(self.broker.random()))
     }
 }
 
 impl Patience<'_> {
-    /// Waits for the next attempt. Returns false at once if there is none. An election is counted from the first failure.
+    /// Like [`Patience::pause`], if a read has failed at a partition that may soon have a leader again.
+    pub async fn pause_after_read(&mut self, error: &v1::ErrorDetail) -> bool {
+        let may_repeat =
+            |(index, code)| self.calls.may_repeat(Place::Partition(&error.topic, index), Effect::Read, code);
+        error.partition.zip(error.error_code()).is_some_and(may_repeat) && self.pause().await
+    }
+
+    /// Waits for the next attempt. Returns false at once if there is none.
     pub async fn pause(&mut self) -> bool {
-        let LeaderCalls { broker, origin } = self.calls;
-        let (ends_at, backoff) = self.waiting.get_or_insert_with(|| {
-            (Instant::now() + ELECTION_PATIENCE, Backoff::new(PAUSES.0, PAUSES.1, Arc::clone(broker.random())))
-        });
-        if origin == Origin::Node || Instant::now() >= *ends_at || broker.partitions().is_stopping() {
+        let calls = self.calls;
+        let ends_at = *self.ends_at.get_or_insert_with(|| Instant::now() + ELECTION_PATIENCE);
+        if calls.origin == Origin::Node || Instant::now() >= ends_at || calls.broker.partitions().is_stopping()
+        {
             return false;
         }
-        sleep(backoff.next_wait()).await;
+        sleep(self.backoff.get_or_insert_with(|| calls.backoff()).next_wait()).await;
         true
     }
 }
@@ -277,6 +383,11 @@ impl Patience<'_> {
 /// another try would say that nothing has happened.
 pub(crate) fn after(earlier: Option<BrokerError>, error: BrokerError) -> BrokerError {
     earlier.filter(|unknown| unknown.code == ErrorCode::Timeout && error.code.is_retriable()).unwrap_or(error)
+}
+
+/// Converts a time for a request. Another node would not wait at all for a fraction of a millisecond.
+fn whole_ms(time: Duration) -> u32 {
+    time.as_micros().div_ceil(1000).try_into().unwrap_or(u32::MAX)
 }
 
 async fn until(holds: impl Fn() -> bool) {

@@ -130,7 +130,7 @@ impl Session {
 
     /// Returns the visible transactions of the cluster.
     pub async fn transactions(&self, filter: TransactionFilter) -> TransactionList {
-        let (calls, mut patience) = (self.leader_calls(), self.leader_calls().patience());
+        let (calls, mut patience) = (self.leader_calls(), self.patience());
         loop {
             let list = self.broker.transactions().list(filter).await;
             if !(list.errors.iter().any(|error| calls.may_ask_coordinators_again(error.code))

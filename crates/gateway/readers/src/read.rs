@@ -9,16 +9,15 @@ mod page;
 mod page_reader;
 mod topic_reader;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, StartAt};
 use highwater_proto::v1;
+use highwater_types::ErrorCode;
 use highwater_types::limits::ELECTION_PATIENCE;
-use highwater_types::{Backoff, ErrorCode};
 use prost::Message as _;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 pub use self::key_reader::KeyFilter;
 pub(crate) use self::lost_records::{Reliance, epoch_or_0};
@@ -37,8 +36,6 @@ pub const PAGE_RECORDS_MAX: u32 = 10_000;
 pub(crate) const PAGE_RECORDS_DEFAULT: u32 = 500;
 /// Proxies usually give up on a silent request after a minute.
 const WAIT_MS_MAX: u32 = 60_000;
-/// Shortest and longest pause before a retry. New records of healthy partitions wait this long too.
-const RETRY: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
 /// Most that a cursor takes without its partitions.
 const CURSOR_BYTES: usize = 128;
 /// Most that a partition takes in the cursor and in `next_offsets`.
@@ -50,7 +47,7 @@ impl ReadSession {
         Box::pin(async move {
             self.rights().require(to::Consume, &request.topic)?;
             let waits_until = Instant::now() + wait_time(request.wait_ms)?;
-            let (mut reader, mut backoff, mut gives_up_at) = (None, self.read_backoff(), None);
+            let (mut reader, mut patience) = (None, None);
             loop {
                 let error = match self.try_read(&request, &mut reader, waits_until).await {
                     Err(error) if may_pass(&error) => error,
@@ -58,11 +55,10 @@ impl ReadSession {
                 };
                 // An expired login looks transient too, but needs a new request.
                 self.rights().check_login()?;
-                let now = Instant::now();
-                if now >= *gives_up_at.get_or_insert(waits_until.max(now + ELECTION_PATIENCE)) {
+                let until = waits_until.max(Instant::now() + ELECTION_PATIENCE);
+                if !patience.get_or_insert_with(|| self.leader_calls().patience_until(until)).pause().await {
                     return Err(error);
                 }
-                sleep(backoff.next_wait()).await;
             }
         })
     }
@@ -128,10 +124,6 @@ impl ReadSession {
             }
         };
         TopicReader::start(self, &request.topic, partitions, start).await
-    }
-
-    pub(crate) fn read_backoff(&self) -> Backoff {
-        Backoff::new(RETRY.0, RETRY.1, Arc::clone(self.broker.random()))
     }
 }
 

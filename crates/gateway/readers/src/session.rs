@@ -6,6 +6,7 @@ use std::sync::Arc;
 use highwater_broker::Broker;
 use highwater_gateway::Session;
 use highwater_gateway::forward::Forwarding;
+use highwater_gateway::leader_calls::LeaderCalls;
 
 /// Opens a [`ReadSession`] for a sender whom the gateway has admitted. Clones are cheap.
 #[derive(Clone)]
@@ -33,6 +34,13 @@ pub struct ReadSession {
     pub(crate) broker: Arc<Broker>,
     pub(crate) forwarding: Forwarding,
     session: Session,
+}
+
+impl ReadSession {
+    /// The caller checks the sender's rights.
+    pub(crate) fn leader_calls(&self) -> LeaderCalls<'_> {
+        LeaderCalls::new(&self.broker, &self.forwarding, self.origin())
+    }
 }
 
 impl Deref for ReadSession {

@@ -1,12 +1,8 @@
 //! Decides at which offset a reader starts in a partition, given the ends of its log. Makes no calls.
 
-use highwater_broker::{BrokerError, StartAt};
-use highwater_proto::v1;
-use highwater_proto::v1::offset_query::Query;
-use highwater_types::{Offset, PartitionIndex};
-
-use highwater_gateway::convert::broker_error::from_detail;
+use highwater_broker::{BrokerError, FoundOffset, OffsetLookup, OffsetQuery, StartAt};
 use highwater_gateway::forward::missing_result;
+use highwater_types::{Offset, PartitionIndex};
 
 /// Maximum number of offset queries for one partition.
 pub const QUERIES_PER_PARTITION_MAX: usize = 3;
@@ -23,30 +19,23 @@ pub struct StartOffset {
 
 /// Returns the queries for one partition: the log start offset, the high watermark and, if the client starts
 /// at a timestamp, the offset for that timestamp.
-pub fn queries(partition: PartitionIndex, position: StartAt) -> Vec<v1::OffsetQuery> {
+pub fn queries(partition: PartitionIndex, position: StartAt) -> Vec<OffsetLookup> {
     let time = match position {
-        StartAt::Time(time) => Some(Query::TimestampMs(time.0)),
+        StartAt::Time(time) => Some(OffsetQuery::AtTime(time)),
         _ => None,
     };
-    let places = [v1::OffsetPlace::Earliest, v1::OffsetPlace::Latest].map(|place| Query::Place(place.into()));
-    let queries = places.into_iter().chain(time);
-    queries.map(|query| v1::OffsetQuery { partition: partition.0, query: Some(query) }).collect()
+    let queries = [OffsetQuery::Earliest, OffsetQuery::LastStable].into_iter().chain(time);
+    queries.map(|query| OffsetLookup::new(partition, query)).collect()
 }
 
 /// Chooses the start offset and clamps it to the range between the log start offset and the high watermark.
 pub fn place(
     committed: Option<Offset>,
     position: StartAt,
-    results: &[v1::OffsetResult],
+    found: &[FoundOffset],
 ) -> Result<StartOffset, BrokerError> {
-    let found = results.iter().map(|result| match &result.result {
-        Some(v1::offset_result::Result::Found(found)) => Ok(*found),
-        Some(v1::offset_result::Result::Error(error)) => Err(from_detail(error.clone())),
-        None => Err(missing_result()),
-    });
-    let found = found.collect::<Result<Vec<_>, _>>()?;
-    let offset_at = |place: usize| found.get(place).and_then(|found| found.offset).map(Offset);
-    let (Some(first), Some(ends)) = (offset_at(0), found.get(1).map(v1::FoundOffset::log_ends)) else {
+    let offset_at = |place: usize| found.get(place)?.offset;
+    let (Some(first), Some(ends)) = (offset_at(0), found.get(1).and_then(|latest| latest.ends)) else {
         return Err(missing_result());
     };
     let end = ends.high_watermark.offset();
@@ -62,19 +51,25 @@ pub fn place(
 
 #[cfg(test)]
 mod tests {
-    use highwater_types::TimestampMs;
+    use highwater_types::{HighWatermark, LastStableOffset, LogEnds, TimestampMs};
 
     use super::*;
 
-    fn listed(offsets: &[Option<i64>]) -> Vec<v1::OffsetResult> {
-        let found = |offset: &Option<i64>| v1::FoundOffset { offset: *offset, ..Default::default() };
-        let result = |offset| v1::offset_result::Result::Found(found(offset));
-        offsets.iter().map(|offset| v1::OffsetResult { partition: 0, result: Some(result(offset)) }).collect()
+    /// The log begins at 10 and ends at 20.
+    fn listed(last_stable: i64, by_time: Option<i64>) -> [FoundOffset; 3] {
+        let ends = LogEnds::new(LastStableOffset(Offset(last_stable)), HighWatermark(Offset(20)), None);
+        let found = |offset: Option<i64>, ends| FoundOffset {
+            offset: offset.map(Offset),
+            ends,
+            timestamp: None,
+            leader_epoch: None,
+        };
+        [found(Some(10), None), found(Some(last_stable), Some(ends)), found(by_time, None)]
     }
 
     #[test]
     fn a_committed_offset_wins_over_the_start_position_and_is_limited_to_existing_offsets() {
-        let bounds = listed(&[Some(10), Some(20)]);
+        let bounds = listed(20, None);
         for (committed, start, lost_records) in [(15, 15, 0), (3, 10, 7), (20, 20, 0), (99, 20, 0)] {
             let found = place(Some(Offset(committed)), StartAt::Latest, &bounds).expect("there are bounds");
             assert_eq!(found, StartOffset { offset: Offset(start), lost_records }, "{committed}");
@@ -83,9 +78,7 @@ mod tests {
 
     #[test]
     fn an_open_transaction_does_not_rewind_a_committed_offset() {
-        let latest = v1::FoundOffset { offset: Some(12), high_watermark: Some(20), ..Default::default() };
-        let mut bounds = listed(&[Some(10)]);
-        bounds.push(v1::OffsetResult { partition: 0, result: Some(v1::offset_result::Result::Found(latest)) });
+        let bounds = listed(12, None);
         for (committed, start) in [(Some(Offset(18)), 18), (None, 12)] {
             let found = place(committed, StartAt::Latest, &bounds).expect("there are bounds");
             assert_eq!(found.offset, Offset(start));
@@ -103,7 +96,7 @@ mod tests {
             (time, None, 20),
         ];
         for (position, by_time, start) in cases {
-            let bounds = listed(&[Some(10), Some(20), by_time]);
+            let bounds = listed(20, by_time);
             assert_eq!(
                 place(None, position, &bounds).expect("there are bounds"),
                 StartOffset { offset: Offset(start), lost_records: 0 },

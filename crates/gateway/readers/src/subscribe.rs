@@ -25,7 +25,8 @@ use crate::stream_warnings::{WarningLog, no_credit};
 use highwater_gateway::calls::authorize::Authorize as _;
 use highwater_gateway::convert;
 use highwater_gateway::convert::broker_error::detail;
-use highwater_gateway::convert::record_format::RecordFormat;
+use highwater_gateway::convert::known_epoch;
+use highwater_gateway::convert::record_format::{FetchedRecords, RecordFormat};
 use highwater_gateway::forward::Origin;
 use highwater_gateway::quotas::meter::Meter;
 
@@ -58,7 +59,7 @@ pub struct TopicSubscription {
 }
 
 /// Records in the client's format, and their size.
-type Rendered = Result<(v1::RecordData, usize), BrokerError>;
+type Rendered = Result<FetchedRecords, BrokerError>;
 
 impl ReadSession {
     /// Starts a subscription. Its caller keeps track of the client's credit.
@@ -201,7 +202,8 @@ impl TopicSubscription {
     fn check_or_accept(&mut self, push: v1::SubscribePush) {
         let epoch = push.data.as_ref().and_then(|data| data.leader_epoch);
         let at = self.positions.reliance(push.partition);
-        let Some(at) = at.filter(|at| self.start.follows_leaders() && at.is_in_doubt(Ok(epoch))) else {
+        let Some(at) = at.filter(|at| self.start.follows_leaders() && at.is_in_doubt(Ok(known_epoch(epoch))))
+        else {
             return self.on_push(push);
         };
         let session = self.session.clone();
@@ -316,9 +318,10 @@ impl TopicSubscription {
     fn respond(&mut self, partition: PartitionIndex, rendered: Rendered) -> v1::SubscribeResponse {
         let local = self.sources.local.as_mut().expect("the records have come from it");
         match rendered {
-            Ok((data, bytes)) => {
-                local.advance(partition, Offset(data.next_offset));
-                push(partition, &local.topic_id().to_string(), data, bytes)
+            Ok(fetched) => {
+                local.advance(partition, fetched.next_offset);
+                let bytes = fetched.size_bytes;
+                push(partition, &local.topic_id().to_string(), fetched.into(), bytes)
             }
             Err(error) => {
                 local.end(partition);

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_gateway::forward::PooledClient;
+use highwater_gateway::forward::Within;
+use highwater_gateway::leader_calls::Effect;
 use highwater_gateway::{BrokerError, StopCheck};
 use highwater_proto::internal::v1;
 use highwater_routing::HostName;
@@ -136,11 +137,8 @@ impl Monitor {
                 return Ok(());
             }
             let other = self.broker.cluster().reachable_node(node).ok_or_else(|| no_answer(node))?;
-            let PooledClient { mut client, slot: _slot } = self.forwarding.activity(&other)?;
-            match timeout(TIMEOUT, client.close_connection(self.forwarding.request(request))).await {
-                Ok(Ok(_)) => Ok(()),
-                _ => Err(no_answer(node)),
-            }
+            let closed = self.forwarding.call(&other, Effect::Once, request, Within::work(TIMEOUT)).await;
+            closed.map(drop).map_err(|_| no_answer(node))
         })
     }
 
@@ -211,8 +209,7 @@ impl Monitor {
             return Some(self.own_report(request).await);
         }
         let other = self.broker.cluster().reachable_node(node)?;
-        let PooledClient { mut client, slot: _slot } = self.forwarding.activity(&other).ok()?;
-        Some(client.report_activity(self.forwarding.request(request.clone())).await.ok()?.into_inner())
+        self.forwarding.call(&other, Effect::Read, request.clone(), Within::work(TIMEOUT)).await.ok()
     }
 }
 

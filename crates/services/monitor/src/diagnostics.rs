@@ -39,9 +39,7 @@ impl Monitor {
             if origin == Origin::Node || !self.broker.cluster().has_node(node) {
                 return Err(BrokerError::invalid_request(format!("there is no node {node}")));
             }
-            let asked = self.ask(node, request, |mut node, request| {
-                Box::pin(async move { node.get_node_diagnostics(request).await })
-            });
+            let asked = self.ask(node, request);
             asked.await.map_err(unavailable)
         })
     }

@@ -34,12 +34,7 @@ impl Monitor {
                 return Err(BrokerError::invalid_request(message));
             }
             let mut sum = self.own_history(&session, &request);
-            let parts = self.ask_others(
-                origin,
-                &request,
-                |mut node, request| Box::pin(async move { node.get_metric_history(request).await }),
-                &mut sum.errors,
-            );
+            let parts = self.ask_others(origin, &request, &mut sum.errors);
             for part in parts.await {
                 add_series(&mut sum.series, &part.series);
                 sum.errors.extend(part.errors);
@@ -98,12 +93,7 @@ impl Monitor {
             let is_selected = |lag: &&v1::TopicLag| topics.is_empty() || topics.contains(&lag.topic);
             let mut errors =
                 self.read_samples(|samples| lags.extend(samples.lags.iter().filter(is_selected).cloned()));
-            let parts = self.ask_others(
-                origin,
-                &request,
-                |mut node, request| Box::pin(async move { node.list_lags(request).await }),
-                &mut errors,
-            );
+            let parts = self.ask_others(origin, &request, &mut errors);
             for part in parts.await {
                 lags.extend(part.lags);
                 errors.extend(part.errors);
@@ -135,12 +125,7 @@ impl Monitor {
             let mut connections = self.own_connections(&request.contains);
             let mut total = connections.len() as u32;
             let mut errors = Vec::new();
-            let parts = self.ask_others(
-                origin,
-                &request,
-                |mut node, request| Box::pin(async move { node.list_connections(request).await }),
-                &mut errors,
-            );
+            let parts = self.ask_others(origin, &request, &mut errors);
             for part in parts.await {
                 connections.extend(part.connections);
                 total = total.saturating_add(part.total);

@@ -6,11 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt as _, StreamExt as _};
+use highwater_broker::DeleteRecords;
 use highwater_broker::{Broker, BrokerError, QueueOnTopic, TopicRef};
 use highwater_consumer_groups::share::{PartitionLog, ShareBacklog};
-use highwater_gateway::calls::delete_records::delete_records;
-use highwater_gateway::forward::Origin;
-use highwater_proto::v1;
 use highwater_routing::Queue;
 use highwater_types::{Gather as _, Offset, PartitionId, TopicId, mutant};
 use tokio::task::{JoinError, JoinSet};
@@ -209,11 +207,7 @@ async fn delete_finished(
     if end <= log.start {
         return Ok(false);
     }
-    let request = v1::DeleteRecordsRequest {
-        topic: topic.name.to_string(),
-        topic_id: topic.id.to_string(),
-        partitions: vec![v1::DeleteRecordsPartition { partition: 0, before_offset: end.0 }],
-    };
-    delete_records(&calls.broker, &calls.forwarding, Origin::Client, request).await?;
+    let deletes = [DeleteRecords { partition: topic.partition, before: Some(end) }];
+    calls.leader_calls().delete_records(&topic.partition_ref().topic, &deletes).await?;
     Ok(true)
 }

@@ -11,22 +11,17 @@ use highwater_consumer_groups::share::{
     ShareJoin, ShareSettle, ShareTake, Unfinished,
 };
 use highwater_consumer_groups::{GroupName, MemberId};
-use highwater_gateway::forward::{Forwarding, Origin, PooledClient, await_response, deadline_after};
-use highwater_gateway::leader_calls::Effect;
-use highwater_gateway::leader_calls::{LeaderCalls, Place};
+use highwater_gateway::forward::Forwarding;
+use highwater_gateway::leader_calls::{Effect, LeaderCalls, Place};
+use highwater_proto::UnaryCall;
 use highwater_proto::internal::v1;
-use highwater_proto::internal::v1::share_group_service_client::ShareGroupServiceClient;
-use highwater_types::limits::GROUP_CALL_TIMEOUT_MS;
+use highwater_types::limits::ELECTION_PATIENCE_LONG;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, TopicName};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use crate::QueueTopic;
 use crate::coordinator_service::{leases, share_groups as messages};
 use crate::leader_calls::{Extent, end_of_epoch, find_extent};
 use crate::ordered::is_ordered_for;
-
-type Client = ShareGroupServiceClient<Channel>;
 
 /// Another node, which coordinates a group.
 struct Coordinator {
@@ -83,9 +78,7 @@ impl CoordinatorCalls {
         };
         let partition = request.logs.first().map(|log| log.partition);
         let is_ordered = self.joins_ordered(&request);
-        let call = |mut client: Client, request| async move { client.join(request).await };
-        let joined =
-            self.call(&coordinator, Duration::ZERO, messages::write_join(request, is_ordered), call).await?;
+        let joined = self.call(&coordinator, Duration::ZERO, messages::write_join(request, is_ordered)).await?;
         Ok(messages::read_deliveries(partition, joined))
     }
 
@@ -117,8 +110,7 @@ impl CoordinatorCalls {
         let Some(coordinator) = self.coordinator_elsewhere(&request.group).await? else {
             return self.broker.groups().take(request, wait_max, Some(self.broker.cluster().node())).await;
         };
-        let call = |mut client: Client, request| async move { client.take(request).await };
-        let taken = self.call(&coordinator, wait_max, messages::write_take(request, wait_max), call).await?;
+        let taken = self.call(&coordinator, wait_max, messages::write_take(request, wait_max)).await?;
         Ok(messages::read_deliveries(Some(partition), taken))
     }
 
@@ -128,8 +120,7 @@ impl CoordinatorCalls {
             return self.broker.groups().settle(settle).await;
         };
         let request = messages::write_settle(partition, &settle);
-        let call = |mut client: Client, request| async move { client.settle(request).await };
-        self.call(&coordinator, Duration::ZERO, request, call).await.map(drop)
+        self.call(&coordinator, Duration::ZERO, request).await.map(drop)
     }
 
     /// Reports what a consumer has done with its records, and returns its next records.
@@ -144,8 +135,7 @@ impl CoordinatorCalls {
         };
         let mut request = messages::write_settle(partition, &settle);
         (request.capacity, request.received) = (Some(take.capacity), take.received);
-        let call = |mut client: Client, request| async move { client.settle(request).await };
-        let v1::SettleResponse { records } = self.call(&coordinator, Duration::ZERO, request, call).await?;
+        let v1::SettleResponse { records } = self.call(&coordinator, Duration::ZERO, request).await?;
         Ok(messages::read_deliveries(Some(partition), v1::Deliveries { records }))
     }
 
@@ -154,8 +144,7 @@ impl CoordinatorCalls {
         let Some(coordinator) = self.coordinator_elsewhere(&grant.group).await? else {
             return self.broker.groups().grant_leases(grant.clone()).await;
         };
-        let call = |mut client: Client, request| async move { client.grant_leases(request).await };
-        let granted = self.call(&coordinator, Duration::ZERO, leases::write_grant(grant), call).await?;
+        let granted = self.call(&coordinator, Duration::ZERO, leases::write_grant(grant)).await?;
         Ok(granted.offsets.into_iter().map(Offset).collect())
     }
 
@@ -167,8 +156,7 @@ impl CoordinatorCalls {
         let Some(coordinator) = self.coordinator_elsewhere(&update.group).await? else {
             return self.broker.groups().update_leases(update.clone()).await;
         };
-        let call = |mut client: Client, request| async move { client.update_leases(request).await };
-        let updated = self.call(&coordinator, Duration::ZERO, leases::write_update(update), call).await?;
+        let updated = self.call(&coordinator, Duration::ZERO, leases::write_update(update)).await?;
         leases::read_leases(&updated.ended)
     }
 
@@ -184,8 +172,7 @@ impl CoordinatorCalls {
         };
         let (group, consumer) = (group.as_str().to_owned(), consumer.as_str().to_owned());
         let request = v1::LeaveRequest { group, consumer, received };
-        let call = |mut client: Client, request| async move { client.leave(request).await };
-        self.call(&coordinator, Duration::ZERO, request, call).await.map(|v1::LeaveResponse {}| ())
+        self.call(&coordinator, Duration::ZERO, request).await.map(|v1::LeaveResponse {}| ())
     }
 
     /// Returns the current start and end of a queue's log, and counts its messages like [`CoordinatorCalls::count`].
@@ -223,8 +210,7 @@ impl CoordinatorCalls {
         };
         let group = group.as_str().to_owned();
         let request = v1::CountRequest { group, log: Some(messages::write_log(log)) };
-        let call = |mut client: Client, request| async move { client.count(request).await };
-        let counted = self.call(&coordinator, Duration::ZERO, request, call).await?;
+        let counted = self.call(&coordinator, Duration::ZERO, request).await?;
         Ok(ShareBacklog {
             waiting: counted.waiting,
             held: counted.held,
@@ -261,8 +247,7 @@ impl CoordinatorCalls {
             return self.broker.groups().describe_shared_log(group, log).await;
         };
         let request = v1::DescribeRequest { group: queue.to_string(), log: Some(messages::write_log(log)) };
-        let call = |mut client: Client, request| async move { client.describe(request).await };
-        let described = self.call(&coordinator, Duration::ZERO, request, call).await?;
+        let described = self.call(&coordinator, Duration::ZERO, request).await?;
         messages::read_description(described)
     }
 
@@ -278,8 +263,7 @@ impl CoordinatorCalls {
         };
         let group = group.as_str().to_owned();
         let request = v1::PurgeRequest { group, log: Some(messages::write_log(log)) };
-        let call = |mut client: Client, request| async move { client.purge(request).await };
-        Ok(self.call(&coordinator, Duration::ZERO, request, call).await?.purged)
+        Ok(self.call(&coordinator, Duration::ZERO, request).await?.purged)
     }
 
     /// Purges a queue that this node coordinates.
@@ -299,8 +283,7 @@ impl CoordinatorCalls {
             return self.broker.groups().unfinished(group.clone(), partition, offsets).await;
         };
         let request = messages::write_list_unfinished(group, partition, &offsets);
-        let call = |mut client: Client, request| async move { client.list_unfinished(request).await };
-        messages::read_unfinished(self.call(&coordinator, Duration::ZERO, request, call).await?)
+        messages::read_unfinished(self.call(&coordinator, Duration::ZERO, request).await?)
     }
 
     /// Returns those of the records that are not finished, in the same order. Sends no request for an empty list.
@@ -324,8 +307,7 @@ impl CoordinatorCalls {
         let Some(coordinator) = self.coordinator_elsewhere(&request.group).await? else {
             return self.broker.groups().store_copies(request.clone()).await;
         };
-        let call = |mut client: Client, request| async move { client.store_copies(request).await };
-        self.call(&coordinator, Duration::ZERO, messages::write_copies(request), call).await.map(drop)
+        self.call(&coordinator, Duration::ZERO, messages::write_copies(request)).await.map(drop)
     }
 
     /// Reports that the log of a queue has grown.
@@ -360,9 +342,7 @@ impl CoordinatorCalls {
         let ended = ended.map(|(epoch, end)| v1::EpochEnd { epoch: epoch.0, end: end.0 });
         let group = group.as_str().to_owned();
         let request = v1::LogGrewRequest { group, log: Some(messages::write_log(log)), ended };
-        let call = |mut client: Client, request| async move { client.log_grew(request).await };
-        let v1::LogGrewResponse { ended_epoch } =
-            self.call(&coordinator, Duration::ZERO, request, call).await?;
+        let v1::LogGrewResponse { ended_epoch } = self.call(&coordinator, Duration::ZERO, request).await?;
         Ok(ended_epoch.map(LeaderEpoch))
     }
 
@@ -374,26 +354,27 @@ impl CoordinatorCalls {
         Ok(found.map(|node| Coordinator { node, group: group.clone() }))
     }
 
-    async fn call<M, A, F>(
+    async fn call<R: UnaryCall>(
         &self,
         Coordinator { node, group }: &Coordinator,
         wait: Duration,
-        message: M,
-        call: impl FnOnce(Client, Request<M>) -> F,
-    ) -> Result<A, BrokerError>
-    where
-        F: Future<Output = Result<Response<A>, Status>>,
-    {
-        let PooledClient { client, slot: _slot } = self.forwarding.share_groups(node, wait)?;
-        let within = Duration::from_millis(GROUP_CALL_TIMEOUT_MS).saturating_add(wait);
-        let call = call(client, self.forwarding.request(message));
+        request: R,
+    ) -> Result<R::Response, BrokerError> {
         // A coordinator that has lost its power never answers. Its successor waits only for a short time until the
         // consumers report which records they hold, so no call waits for the old one. The callers repeat what they may.
-        let answer = await_response(node, Effect::Idempotent, deadline_after(within), call);
+        let answer = self.leader_calls().ask_coordinator(node, Effect::Idempotent, request, wait);
         self.leader_calls().while_leading(Place::Group(group), Some(node), Effect::Idempotent, answer).await
     }
 
-    fn leader_calls(&self) -> LeaderCalls<'_> {
-        LeaderCalls::new(&self.broker, Origin::ThisNode)
+    pub(crate) fn leader_calls(&self) -> LeaderCalls<'_> {
+        LeaderCalls::of_node(&self.broker, &self.forwarding)
+    }
+
+    /// Repeats work for a client through an election, because its failure could cost the client its connection.
+    pub(crate) async fn patiently<T, F>(&self, attempt: impl FnMut() -> F) -> Result<T, BrokerError>
+    where
+        F: Future<Output = Result<T, BrokerError>>,
+    {
+        self.leader_calls().repeat(ELECTION_PATIENCE_LONG, attempt).await
     }
 }

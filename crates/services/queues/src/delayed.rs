@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::{Broker, BrokerError, TopicRef};
+use highwater_gateway::leader_calls::{FetchFormat, PartitionFetch};
 use highwater_proto::v1;
 use highwater_routing::{HostId, Queue};
 use highwater_types::limits::DELAY_LEVELS;
@@ -231,9 +232,15 @@ impl QueueEngine {
         level: &QueueTopic,
         offset: Offset,
     ) -> Result<Vec<v1::Record>, BrokerError> {
-        let (broker, forwarding) = (&self.0.broker, &self.0.forwarding);
+        let (calls, partition) = (self.0.calls.leader_calls(), &level.partition_ref());
+        let fetch = |offset| PartitionFetch {
+            offset,
+            wait: FETCH_WAIT,
+            bytes_max: READ_BYTES as usize,
+            format: FetchFormat::Records,
+        };
         // Do not ask another leader: two nodes would then deliver the messages.
-        read_past_gaps(None, broker, forwarding, level, offset, FETCH_WAIT, READ_BYTES).await
+        read_past_gaps(offset, |next| calls.fetch_one(None, partition, fetch(next))).await
     }
 
     /// Deletes the messages in a level before an offset, because they have left it.

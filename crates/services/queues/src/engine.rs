@@ -33,7 +33,6 @@ use crate::ordered::Producer;
 use crate::publisher::{PublishResults, Publisher};
 use crate::queue_log::QueueLog;
 use crate::release_delayed::deliver_delayed;
-use crate::retry::retry;
 use crate::share_consumer::ReportedLogs;
 use crate::stragglers;
 use crate::stream::ConsumerCounts;
@@ -42,8 +41,6 @@ use crate::upkeep::maintain_queues;
 use crate::withdrawal::Withdrawal;
 use crate::{QueueTopic, cleanup};
 
-/// Maximum time that a request waits until the queue has a leader.
-pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum time to wait until consumers have left their queues.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of the records that are read at once.
@@ -291,7 +288,7 @@ impl QueueEngine {
                 logs: vec![self.find_ends(queue).await?],
                 held: Vec::new(),
             };
-            match retry(LEADER_TIMEOUT, || self.0.calls.join(request.clone())).await {
+            match self.0.calls.patiently(|| self.0.calls.join(request.clone())).await {
                 // A consumer has exclusive access, so the queue is in use anyway.
                 Err(error) if error.code == ErrorCode::InstanceInUse => Ok(()),
                 joined => joined.map(drop),
@@ -329,7 +326,7 @@ impl QueueEngine {
                 }
                 Ok(backlog)
             };
-            retry(LEADER_TIMEOUT, count).await
+            self.0.calls.patiently(count).await
         })
     }
 
@@ -345,7 +342,7 @@ impl QueueEngine {
                 let log = leader_calls::find_ends(&shared.broker, &shared.forwarding, queue).await?;
                 shared.calls.purge(&queue.name, log).await
             };
-            retry(LEADER_TIMEOUT, purge).await
+            self.0.calls.patiently(purge).await
         })
     }
 
@@ -477,7 +474,7 @@ impl QueueEngine {
         asker: Option<MemberId>,
     ) -> Result<(PartitionLog, ShareBacklog), BrokerError> {
         // A client's connection must survive a change of coordinator.
-        retry(LEADER_TIMEOUT, move || self.measure_once(queue, asker.clone())).await
+        self.0.calls.patiently(move || self.measure_once(queue, asker.clone())).await
     }
 
     /// Like [`QueueEngine::measure`], without waiting for a leader or a coordinator.
@@ -499,7 +496,7 @@ impl QueueEngine {
     pub(crate) async fn find_ends(&self, queue: &QueueTopic) -> Result<PartitionLog, BrokerError> {
         let shared = &*self.0;
         let find = move || leader_calls::find_ends(&shared.broker, &shared.forwarding, queue);
-        retry(LEADER_TIMEOUT, find).await
+        self.0.calls.patiently(find).await
     }
 
     /// Returns the log of a queue. All consumers on this node share it.

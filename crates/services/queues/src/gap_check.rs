@@ -7,7 +7,6 @@ use futures_util::future::BoxFuture;
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{CheckedOffsets, Gaps, PartitionLog};
-use highwater_gateway::convert::read_epoch;
 use highwater_types::Offset;
 use tokio::time::Instant;
 
@@ -104,10 +103,10 @@ impl CoordinatorCalls {
     ) -> Result<CheckedOffsets, BrokerError> {
         let Self { broker, forwarding } = self;
         let data = fetch_now(broker, forwarding, queue, first, READ_BYTES).await?;
-        if data.leader_epoch.map(read_epoch).transpose()? != log.epoch {
+        if data.leader_epoch != log.epoch {
             return Ok(CheckedOffsets::default());
         }
-        let offsets = first..log.end.min(Offset(data.next_offset));
+        let offsets = first..log.end.min(data.next_offset);
         let messages = data.records.iter().map(|record| Offset(record.offset()));
         let (mut next, mut gaps) = (first, Vec::new());
         for end in messages.filter(|offset| offsets.contains(offset)).chain([offsets.end]) {

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use highwater_broker::{Broker, BrokerError, QueueOnTopic};
+use highwater_broker::{BrokerError, PartitionRef, QueueOnTopic, TopicRef};
 use highwater_consumer_groups::GroupName;
-use highwater_gateway::forward::Origin;
-use highwater_gateway::leader_calls::{LeaderCalls, Place};
+use highwater_gateway::leader_calls::LeaderCalls;
 use highwater_proto::v1;
 use highwater_routing::{HostName, RoutingError};
-use highwater_types::{ErrorCode, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
+use highwater_types::{Offset, PartitionId, PartitionIndex, TopicId, TopicName};
 
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::stragglers::read_straggler;
@@ -79,24 +78,20 @@ impl QueueTopic {
         Err(BrokerError::invalid_request(RoutingError::ReadOnly { name: Arc::clone(&stream.name) }.to_string()))
     }
 
-    pub(crate) fn place(&self) -> Place<'_> {
-        Place::Partition(self.name.as_str(), self.partition.0)
+    pub(crate) fn partition_ref(&self) -> PartitionRef {
+        PartitionRef {
+            topic: TopicRef { name: self.name.to_string(), id: Some(self.id) },
+            index: self.partition,
+        }
     }
 
-    /// Gives up a request as soon as the queue has another leader, because a paused one never answers.
+    /// Gives up work as soon as the queue has another leader, because a paused one never answers.
     pub(crate) async fn ask_leader<T>(
         &self,
-        broker: &Broker,
-        request: impl Future<Output = Result<T, BrokerError>>,
+        calls: LeaderCalls<'_>,
+        work: impl Future<Output = Result<T, BrokerError>>,
     ) -> Result<T, BrokerError> {
-        let calls = LeaderCalls::new(broker, Origin::ThisNode);
-        let asked = calls.partition_leader(self.name.as_str(), self.partition.0);
-        let replaced = calls.until_replaced(self.place(), asked.as_ref());
-        tokio::select! {
-            biased;
-            answer = request => answer,
-            () = replaced => Err(BrokerError::new(ErrorCode::LeaderNotAvailable, "the queue has a new leader; try again")),
-        }
+        calls.unless_replaced(self.name.as_str(), self.partition.0, work).await
     }
 
     /// Reads a message that the log no longer contains; see [`read_straggler`].

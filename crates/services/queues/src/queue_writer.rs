@@ -9,20 +9,15 @@
 //! a retry from other messages without reading the log. That matters, because finished messages are deleted, and
 //! because the records of two attempts can differ: a delayed one has its due time.
 
-use std::time::Duration;
-
 use bytes::Bytes;
-use highwater_broker::BrokerError;
-use highwater_gateway::calls::write::append_as_node;
-use highwater_proto::internal::v1::{AppendBatchesRequest, PartitionBatch};
+use highwater_broker::{BrokerError, Condition};
+use highwater_gateway::leader_calls::BatchTerms;
 use highwater_proto::v1;
 use highwater_records::murmur2;
-use highwater_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
+use highwater_types::{ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence};
 use prost::Message as _;
-use tokio::time::{Instant, sleep};
 
 use crate::ordered::Stamp;
-use crate::queue_log::RETRY_INTERVAL;
 use crate::{QueueEngine, QueueTopic};
 
 /// Leaves 39 random bits for the producer id. Writers that draw the same one refuse each other, and lose nothing.
@@ -31,8 +26,6 @@ const EPOCH_BITS: u32 = 12;
 const TOKEN_MIN: u64 = 1 << 51;
 /// JavaScript's numbers are exact up to here.
 const TOKEN_MAX: u64 = (1 << 53) - 1;
-/// Outlasts most elections, and ends within a usual deadline of 5 s.
-const RETRY_TIME: Duration = Duration::from_secs(4);
 
 /// Returns the token of a new writer. Ids are not consecutive, because all clients share the topic of delayed messages,
 /// where one could otherwise guess the token of another and use it up.
@@ -76,7 +69,7 @@ impl QueueEngine {
     /// Returns whether an earlier attempt has appended a stamped batch. Waits for one that is under way, and appends nothing.
     pub(crate) async fn has_batch(&self, topic: &QueueTopic, batch: Bytes) -> Result<bool, BrokerError> {
         // No log ends at this offset, and a leader looks for a duplicate before it checks that.
-        match self.send_stamped(topic, batch, Some(i64::MAX)).await {
+        match self.send_stamped(topic, batch, Some(Condition::EndsAt(Offset(i64::MAX)))).await {
             Err(error) if error.code == ErrorCode::OffsetMismatch => Ok(false),
             outcome => outcome.map(|()| true),
         }
@@ -86,38 +79,12 @@ impl QueueEngine {
         &self,
         topic: &QueueTopic,
         batch: Bytes,
-        expected_offset: Option<i64>,
+        condition: Option<Condition>,
     ) -> Result<(), BrokerError> {
-        let (broker, forwarding) = (&self.0.broker, &self.0.forwarding);
-        let request = AppendBatchesRequest {
-            topic: topic.name.to_string(),
-            topic_id: topic.id.to_string(),
-            batches: vec![PartitionBatch { partition: topic.partition.0, batch }],
-            expected_offset,
-            ..AppendBatchesRequest::default()
-        };
-        let (until, mut unknown) = (Instant::now() + RETRY_TIME, None);
-        loop {
-            let append = async { Ok(append_as_node(broker, forwarding, request.clone()).await) };
-            let error = match topic.ask_leader(broker, append).await {
-                Ok(Ok(_)) => return Ok(()),
-                Ok(Err(error)) => error,
-                Err(_) => {
-                    BrokerError::new(ErrorCode::Timeout, "the queue's leader has changed before it answered")
-                }
-            };
-            match error.code {
-                ErrorCode::OutOfOrderSequence => return Err(token_used()),
-                ErrorCode::Timeout => unknown = Some(error.clone()),
-                ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable | ErrorCode::Unavailable => {}
-                _ if error.code.is_retriable() => return Err(unknown.unwrap_or(error)),
-                _ => return Err(error),
-            }
-            if Instant::now() >= until || broker.partitions().is_stopping() {
-                // Any other error would say that the messages are not stored.
-                return Err(unknown.unwrap_or(error));
-            }
-            sleep(RETRY_INTERVAL).await;
+        let terms = BatchTerms { topic: topic.partition_ref().topic, condition, transaction: None };
+        match self.0.calls.leader_calls().append_stamped(&terms, topic.partition, batch).await {
+            Err(error) if error.code == ErrorCode::OutOfOrderSequence => Err(token_used()),
+            outcome => outcome.map(drop),
         }
     }
 }

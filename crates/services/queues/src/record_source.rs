@@ -7,20 +7,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::{Broker, BrokerError, OutboundBudget};
-use highwater_gateway::convert::read_epoch;
-use highwater_gateway::convert::record_format::copy_batches;
-use highwater_gateway::forward::{Forwarding, Origin};
+use highwater_gateway::convert::record_format::{FetchedRecords, copy_batches};
+use highwater_gateway::forward::Forwarding;
+use highwater_gateway::leader_calls::{FetchFormat, LeaderCalls, PartitionFetch};
 use highwater_proto::v1;
 use highwater_records::{Compression, Header, Record, split_batches};
 use highwater_types::{LeaderEpoch, Offset, TimestampMs};
 
 use crate::QueueTopic;
-use crate::leader_calls::{Query, fetch};
 
 /// Maximum size of the records in one fetch.
-const FETCH_BYTES: u32 = 256 << 10;
+const FETCH_BYTES: usize = 256 << 10;
 /// The same while the memory for queues is used up. Each queue with a consumer then keeps one such fetch.
-const SCARCE_FETCH_BYTES: u32 = 32 << 10;
+const SCARCE_FETCH_BYTES: usize = 32 << 10;
 /// Maximum size and number of records of the batches in one fetch that this node decodes itself.
 const DECODED_BYTES_MAX: usize = 1 << 20;
 const DECODED_RECORDS_MAX: usize = 16 << 10;
@@ -46,9 +45,8 @@ pub(crate) struct Read {
 }
 
 impl Read {
-    fn new(records: Vec<Record>, data: &v1::RecordData) -> Result<Self, BrokerError> {
-        let (log_start, next) = (Offset(data.log_start_offset), Offset(data.next_offset));
-        Ok(Self { records, log_start, next, epoch: data.leader_epoch.map(read_epoch).transpose()? })
+    fn new(records: Vec<Record>, fetched: &FetchedRecords) -> Self {
+        Self { records, log_start: fetched.log_start, next: fetched.next_offset, epoch: fetched.leader_epoch }
     }
 }
 
@@ -65,24 +63,26 @@ impl Source {
     /// Reads the records from an offset on. Waits up to `wait` while there are none. Cancel-safe.
     pub(crate) async fn read(&self, offset: Offset, wait: Duration) -> Result<Read, BrokerError> {
         let bytes_max = if self.memory.has_room() { FETCH_BYTES } else { SCARCE_FETCH_BYTES };
-        let mut query = Query { offset, wait, bytes_max, format: v1::RecordFormat::Batches };
+        let mut query = PartitionFetch { offset, wait, bytes_max, format: FetchFormat::Batches };
         if !self.is_decoded_by_leader.load(Relaxed) {
-            let mut data = self.fetch(&query).await?;
+            let mut data = self.fetch(query).await?;
             if let Some(records) = decode(std::mem::take(&mut data.batches), offset) {
-                return Read::new(records, &data);
+                return Ok(Read::new(records, &data));
             }
             self.is_decoded_by_leader.store(true, Relaxed);
         }
-        query.format = v1::RecordFormat::Records;
-        let mut data = self.fetch(&query).await?;
+        query.format = FetchFormat::Records;
+        let mut data = self.fetch(query).await?;
         let records = std::mem::take(&mut data.records);
-        Read::new(records.into_iter().map(stored).collect(), &data)
+        Ok(Read::new(records.into_iter().map(stored).collect(), &data))
     }
 
-    pub(crate) async fn fetch(&self, query: &Query) -> Result<v1::RecordData, BrokerError> {
-        let Self { broker, forwarding, queue, .. } = self;
-        let leader = Forwarding::target(broker, Origin::Client, queue.name.as_str(), queue.partition.0);
-        fetch(leader.as_ref(), broker, forwarding, queue, query).await
+    pub(crate) async fn fetch(&self, fetch: PartitionFetch) -> Result<FetchedRecords, BrokerError> {
+        self.leader_calls().fetch_once(&self.queue.partition_ref(), fetch).await
+    }
+
+    pub(crate) fn leader_calls(&self) -> LeaderCalls<'_> {
+        LeaderCalls::of_node(&self.broker, &self.forwarding)
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, LeaderHint};
 use highwater_gateway::calls::produce::deliver_reply;
-use highwater_gateway::forward::{PooledClient, await_response, deadline_after};
+use highwater_gateway::forward::Within;
 use highwater_gateway::leader_calls::Effect;
 use highwater_proto::v1;
 
@@ -43,8 +43,6 @@ impl QueueEngine {
             data: Some(v1::produce_request::Data::Records(records)),
             ..v1::ProduceRequest::default()
         };
-        let PooledClient { mut client, slot: _slot } = self.0.forwarding.log(node)?;
-        let call = client.produce(self.0.forwarding.request(request));
-        await_response(node, Effect::Once, deadline_after(TIMEOUT), call).await.map(drop)
+        self.0.forwarding.call(node, Effect::Once, request, Within::work(TIMEOUT)).await.map(drop)
     }
 }

@@ -14,10 +14,10 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, QueueOnTopic};
 use highwater_consumer_groups::share::{PartitionLog, QueueLength, ShareBacklog};
-use highwater_gateway::forward::{Forwarding, Origin};
 use highwater_gateway::to;
 use highwater_routing::Queue;
 use highwater_types::ErrorCode;
+use highwater_types::limits::ELECTION_PATIENCE_LONG;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -25,10 +25,10 @@ pub(crate) use self::consumer_counts::ConsumerCounts;
 pub use self::filter::StreamFilter;
 use self::reader::Reader;
 pub use self::start::StreamStart;
-use crate::engine::{LEADER_TIMEOUT, Shared};
+use crate::engine::Shared;
 use crate::leader_calls::{Extent, find_ends, find_extent};
 use crate::record_source::Source;
-use crate::{Consumer, ConsumerOptions, QueueEngine, QueueGrant, QueueSession, QueueTopic, retry};
+use crate::{Consumer, ConsumerOptions, QueueEngine, QueueGrant, QueueSession, QueueTopic};
 
 /// The header with the offset of a delivered message, and the argument with which a consumer chooses its first one.
 pub const STREAM_OFFSET: &str = "x-stream-offset";
@@ -51,8 +51,7 @@ impl QueueSession {
         Box::pin(async move {
             let Shared { broker, forwarding, memory, stream_consumers, .. } = &*self.engine.0;
             let source = Source::new(Arc::clone(broker), forwarding.clone(), stream.topic(), memory.clone());
-            let position =
-                retry(LEADER_TIMEOUT, || source.queue.ask_leader(broker, start.find(&source))).await?;
+            let position = source.leader_calls().repeat(ELECTION_PATIENCE_LONG, || start.find(&source)).await?;
             let counted = stream_consumers.add(&source.queue);
             // With room for one batch, a frozen client keeps little in memory.
             let (batches, received) = mpsc::channel(1);
@@ -109,8 +108,7 @@ impl QueueEngine {
             let Shared { broker, forwarding, .. } = &*self.0;
             let measure = |found: QueueOnTopic| async move {
                 let (queue, topic) = (Arc::clone(&found.queue), QueueTopic::from(found));
-                if Forwarding::target(broker, Origin::Client, topic.name.as_str(), topic.partition.0).is_some()
-                {
+                if broker.partitions().leader_elsewhere(topic.name.as_str(), topic.partition).is_some() {
                     return None;
                 }
                 let log = timeout(OWN_LOG_TIMEOUT, find_ends(broker, forwarding, &topic)).await.ok()?.ok()?;

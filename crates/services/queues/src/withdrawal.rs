@@ -107,7 +107,7 @@ impl Withdrawal {
     async fn is_gap(&self, offset: Offset) -> Result<bool, BrokerError> {
         let engine = &self.engine.0;
         let data = fetch_now(&engine.broker, &engine.forwarding, &self.queue, offset, 1).await?;
-        Ok(data.records.is_empty() && data.next_offset > offset.0)
+        Ok(data.records.is_empty() && data.next_offset > offset)
     }
 
     /// Reports the outcomes of the messages to the queue. All of them must have one. Returns whether every message has

@@ -64,14 +64,14 @@ impl WorkQueue {
     }
 
     async fn find_extent(&self) -> Result<Extent, BrokerError> {
-        self.ask_leader(find_extent(&self.queues.broker, &self.calls().forwarding, &self.topic)).await
+        find_extent(&self.queues.broker, &self.calls().forwarding, &self.topic).await
     }
 
     async fn ask_leader<T>(
         &self,
         request: impl Future<Output = Result<T, BrokerError>>,
     ) -> Result<T, BrokerError> {
-        self.topic.ask_leader(&self.queues.broker, request).await
+        self.topic.ask_leader(self.calls().leader_calls(), request).await
     }
 }
 

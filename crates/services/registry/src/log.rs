@@ -7,34 +7,31 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_broker::{Broker, BrokerError};
-use highwater_gateway::calls::fetch::fetch_from;
-use highwater_gateway::calls::produce::produce;
-use highwater_gateway::convert::broker_error::{from_detail, shutting_down};
-use highwater_gateway::forward::{Forwarding, Origin, missing_result};
-use highwater_proto::v1;
+use highwater_broker::{Broker, BrokerError, NewRecord, PartitionRef, TopicRef};
+use highwater_gateway::convert::broker_error::shutting_down;
+use highwater_gateway::convert::record_format::FetchedRecords;
+use highwater_gateway::forward::Forwarding;
+use highwater_gateway::leader_calls::{Effect, FetchFormat, LeaderCalls, PartitionFetch, Payload};
 use highwater_types::limits::ELECTION_PATIENCE_LONG;
 use highwater_types::topic_name::SCHEMAS_TOPIC;
-use highwater_types::{Backoff, ErrorCode, Offset};
+use highwater_types::{ErrorCode, Offset, PartitionIndex};
 use parking_lot::Mutex;
 use tokio::task::JoinError;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::catalog::{Catalog, Entry, Nonce, Revision};
 use crate::wire;
 
-/// A leader that has not answered by then may be frozen, and another one may have been elected.
-const CALL_WAIT: Duration = Duration::from_secs(2);
+/// After this time, the writer looks whether its entry is in the log, and appends it again.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 /// An idle follower asks this often.
 const FOLLOW_WAIT: Duration = Duration::from_secs(20);
 /// A fetch that waits starts a download from the bucket, where the topic is after a restore.
 const COLD_WAIT: Duration = Duration::from_millis(200);
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(20);
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// An async worker applies this much within a few milliseconds.
-const FETCH_BYTES: u32 = 256 << 10;
+const FETCH_BYTES: usize = 256 << 10;
 
 pub(crate) struct Log {
     broker: Arc<Broker>,
@@ -118,7 +115,7 @@ impl Log {
     ) -> Result<Arc<Catalog>, BrokerError> {
         let mut obstacle = None;
         let attempts = async {
-            let mut backoff = self.backoff();
+            let mut backoff = self.leader_calls().backoff();
             loop {
                 match self.try_catch_up(since).await {
                     Ok(()) => return Ok(self.catalog()),
@@ -154,14 +151,14 @@ impl Log {
             self.follower.call_once(|| {
                 tokio::spawn(self.stopping.clone().run_until_cancelled_owned(Arc::clone(self).follow()));
             });
-            let end = in_time(self.read(Duration::ZERO)).await?.ok_or_else(|| {
+            let end = self.read(Duration::ZERO).await?.ok_or_else(|| {
                 BrokerError::new(
                     ErrorCode::LeaderNotAvailable,
                     "its leader has no majority, or has just been elected",
                 )
             })?;
             while self.next() < end {
-                in_time(self.read(COLD_WAIT)).await?;
+                self.read(COLD_WAIT).await?;
             }
         }
         *complete_at = Some(began);
@@ -170,7 +167,7 @@ impl Log {
 
     /// Keeps the catalog current, so that validation sees deletions, and all ids are known if the leader fails.
     async fn follow(self: Arc<Self>) {
-        let mut backoff = self.backoff();
+        let mut backoff = self.leader_calls().backoff();
         loop {
             let before = self.next();
             if let Err(error) = self.read(FOLLOW_WAIT).await {
@@ -188,44 +185,23 @@ impl Log {
     /// Fetches and applies the next records. Returns the end of the topic, if its leader is certain of it.
     async fn read(&self, wait: Duration) -> Result<Option<Offset>, BrokerError> {
         let from = self.next();
-        let request = v1::FetchRequest {
-            partitions: vec![v1::FetchPartition {
-                topic: SCHEMAS_TOPIC.to_owned(),
-                offset: from.0,
-                ..Default::default()
-            }],
-            max_wait_ms: wait.as_millis() as u32,
-            max_bytes: FETCH_BYTES,
-            format: v1::RecordFormat::Records.into(),
-            ..Default::default()
-        };
-        let leader = Forwarding::target(&self.broker, Origin::ThisNode, SCHEMAS_TOPIC, 0);
-        let (mut response, _) = fetch_from(leader.as_ref(), &self.broker, &self.forwarding, request).await?;
-        match response.results.pop().and_then(|result| result.result).ok_or_else(missing_result)? {
-            v1::fetch_result::Result::Error(error) => Err(from_detail(error)),
-            v1::fetch_result::Result::Data(data) => {
-                self.applied.lock().apply(from, &data)?;
-                Ok(data.high_watermark_is_exact.then_some(Offset(data.high_watermark)))
-            }
-        }
+        let fetch = PartitionFetch { offset: from, wait, bytes_max: FETCH_BYTES, format: FetchFormat::Records };
+        let fetched = self.leader_calls().fetch_once(&partition(), fetch).await?;
+        self.applied.lock().apply(from, &fetched)?;
+        Ok(fetched.is_end_exact.then_some(fetched.end))
     }
 
     async fn append(&self, value: Bytes) -> Result<(), BrokerError> {
-        let records = vec![v1::Record { value: Some(value), ..Default::default() }];
-        let request = v1::ProduceRequest {
-            topic: SCHEMAS_TOPIC.to_owned(),
-            data: Some(v1::produce_request::Data::Records(v1::RecordList { records })),
-            ..Default::default()
-        };
-        in_time(produce(&self.broker, &self.forwarding, Origin::ThisNode, request)).await.map(drop)
+        let records = Payload::Records(vec![NewRecord { value: Some(value), ..NewRecord::default() }]);
+        self.leader_calls().append(&partition(), records, Effect::Idempotent, APPEND_TIMEOUT).await.map(drop)
     }
 
     fn next(&self) -> Offset {
         self.applied.lock().next
     }
 
-    fn backoff(&self) -> Backoff {
-        Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX, Arc::clone(self.broker.random()))
+    fn leader_calls(&self) -> LeaderCalls<'_> {
+        LeaderCalls::of_node(&self.broker, &self.forwarding)
     }
 }
 
@@ -238,7 +214,7 @@ impl Writer<'_> {
             return Ok(Outcome::Overtaken);
         }
         let value = wire::encode(entry);
-        let mut backoff = log.backoff();
+        let mut backoff = log.leader_calls().backoff();
         loop {
             if let Err(error) = log.append(value.clone()).await {
                 if !may_pass(&error) {
@@ -262,7 +238,7 @@ impl Applied {
         self.catalog.revision() == revision
     }
 
-    fn apply(&mut self, from: Offset, data: &v1::RecordData) -> Result<(), BrokerError> {
+    fn apply(&mut self, from: Offset, data: &FetchedRecords) -> Result<(), BrokerError> {
         assert!(from <= self.next, "the records from {} to {from} would be skipped", self.next);
         for record in &data.records {
             let offset = Offset(record.offset.unwrap_or_default());
@@ -285,14 +261,13 @@ impl Applied {
             }
             self.next = offset.next();
         }
-        self.next = self.next.max(Offset(data.next_offset));
+        self.next = self.next.max(data.next_offset);
         Ok(())
     }
 }
 
-async fn in_time<T>(call: impl Future<Output = Result<T, BrokerError>>) -> Result<T, BrokerError> {
-    let silent = |_| BrokerError::new(ErrorCode::Timeout, "its leader does not answer");
-    timeout(CALL_WAIT, call).await.map_err(silent)?
+fn partition() -> PartitionRef {
+    PartitionRef { topic: TopicRef::named(SCHEMAS_TOPIC), index: PartitionIndex(0) }
 }
 
 /// Returns whether an obstacle can be gone within seconds. A new topic is unknown to some nodes for a moment.

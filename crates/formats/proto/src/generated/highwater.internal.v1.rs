@@ -2690,6 +2690,23 @@ pub mod cluster_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Asks for the records of partitions that the node leads.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FetchPageRequest {
+    /// Its format and its max_message_bytes are ignored.
+    #[prost(message, optional, tag = "1")]
+    pub fetch: ::core::option::Option<super::super::v1::FetchRequest>,
+}
+/// The records of a page.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FetchPageResponse {
+    /// The results, without their records.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<super::super::v1::FetchResult>,
+    /// The records of each result, encoded like the field PollResponse.records.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
 /// A call of the ClusterService, or its cancellation.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ForwardRequest {
@@ -2757,8 +2774,7 @@ pub mod forward_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Carries many small calls from one node to another. Only on the peer port. A node makes separate calls while
-    /// it has no open stream.
+    /// Carries clients' calls from one node to another. Only on the peer port.
     #[derive(Debug, Clone)]
     pub struct ForwardServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -2839,8 +2855,8 @@ pub mod forward_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Executes the calls concurrently, and answers each when it ends. If the stream ends with an ErrorDetail, the node
-        /// has begun none of the unanswered calls.
+        /// Executes many small calls concurrently, and answers each when it ends. If the stream ends with an ErrorDetail, the
+        /// node has begun none of the unanswered calls. A node makes separate calls while it has no open stream.
         pub async fn forward(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::ForwardRequest>,
@@ -2867,6 +2883,33 @@ pub mod forward_service_client {
                 );
             self.inner.streaming(req, path, codec).await
         }
+        /// Like LogService.Fetch, but returns the records as a page has them. The caller passes them on without parsing them.
+        pub async fn fetch_page(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FetchPageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FetchPageResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.internal.v1.ForwardService/FetchPage",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.internal.v1.ForwardService", "FetchPage"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
     }
 }
 /// Generated server implementations.
@@ -2889,15 +2932,22 @@ pub mod forward_service_server {
             >
             + std::marker::Send
             + 'static;
-        /// Executes the calls concurrently, and answers each when it ends. If the stream ends with an ErrorDetail, the node
-        /// has begun none of the unanswered calls.
+        /// Executes many small calls concurrently, and answers each when it ends. If the stream ends with an ErrorDetail, the
+        /// node has begun none of the unanswered calls. A node makes separate calls while it has no open stream.
         async fn forward(
             &self,
             request: tonic::Request<tonic::Streaming<super::ForwardRequest>>,
         ) -> std::result::Result<tonic::Response<Self::ForwardStream>, tonic::Status>;
+        /// Like LogService.Fetch, but returns the records as a page has them. The caller passes them on without parsing them.
+        async fn fetch_page(
+            &self,
+            request: tonic::Request<super::FetchPageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FetchPageResponse>,
+            tonic::Status,
+        >;
     }
-    /// Carries many small calls from one node to another. Only on the peer port. A node makes separate calls while
-    /// it has no open stream.
+    /// Carries clients' calls from one node to another. Only on the peer port.
     #[derive(Debug)]
     pub struct ForwardServiceServer<T> {
         inner: Arc<T>,
@@ -3018,6 +3068,51 @@ pub mod forward_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.internal.v1.ForwardService/FetchPage" => {
+                    #[allow(non_camel_case_types)]
+                    struct FetchPageSvc<T: ForwardService>(pub Arc<T>);
+                    impl<
+                        T: ForwardService,
+                    > tonic::server::UnaryService<super::FetchPageRequest>
+                    for FetchPageSvc<T> {
+                        type Response = super::FetchPageResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FetchPageRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ForwardService>::fetch_page(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FetchPageSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -5290,1351 +5290,6 @@ impl RecordFormat {
         }
     }
 }
-/// Creates a user or replaces a password.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetUserRequest {
-    /// Name of the user, 1 to 255 bytes.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// New password. The cluster stores only a hash.
-    #[prost(string, tag = "2")]
-    pub password: ::prost::alloc::string::String,
-}
-/// The user has been stored with the new password.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetUserResponse {
-    /// Metadata version that includes the change.
-    #[prost(uint64, tag = "1")]
-    pub metadata_version: u64,
-}
-/// Compares a password with the stored hash.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CheckPasswordRequest {
-    /// Name of the user.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Password to compare.
-    #[prost(string, tag = "2")]
-    pub password: ::prost::alloc::string::String,
-}
-/// The result of the comparison.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CheckPasswordResponse {
-    /// Whether the user exists, and has this password.
-    #[prost(bool, tag = "1")]
-    pub is_current: bool,
-}
-/// Deletes a user.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeleteUserRequest {
-    /// Name of the user.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Whether to also remove the user's quota and the rules that allow it something. Its deny rules stay, because a
-    /// certificate or a login token of that name still works.
-    #[prost(bool, tag = "2")]
-    pub with_rights: bool,
-}
-/// The user no longer exists.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeleteUserResponse {
-    /// Metadata version that includes the change.
-    #[prost(uint64, tag = "1")]
-    pub metadata_version: u64,
-    /// Number of deny rules that still name the user. Present if "with_rights" was set.
-    #[prost(uint32, optional, tag = "2")]
-    pub kept_deny_rules: ::core::option::Option<u32>,
-}
-/// Lists users.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListUsersRequest {}
-/// All users that have a password.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListUsersResponse {
-    /// Names of the users, sorted.
-    #[prost(string, repeated, tag = "1")]
-    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The certificates of the cluster's authorities in PEM format, which a user's programs must trust. Empty without TLS.
-    #[prost(string, tag = "2")]
-    pub authorities: ::prost::alloc::string::String,
-}
-/// Allows a user to perform an operation, or denies it. Operations that no rule allows are denied. The user
-/// "admin" has full access. On a node without logins, all clients count as the user "ANONYMOUS", and only deny
-/// rules for topics, groups and transactional ids apply.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AccessRule {
-    /// Name of the user, or "*" for all users.
-    #[prost(string, tag = "1")]
-    pub user: ::prost::alloc::string::String,
-    /// IP address of the clients to which the rule applies. Empty means all addresses.
-    #[prost(string, tag = "2")]
-    pub host: ::prost::alloc::string::String,
-    /// Operation that is allowed or denied.
-    #[prost(enumeration = "AccessOperation", tag = "3")]
-    pub operation: i32,
-    /// Whether the rule denies the operation. Deny rules take precedence over allow rules.
-    #[prost(bool, tag = "4")]
-    pub deny: bool,
-    /// Kind of the resource.
-    #[prost(enumeration = "ResourceKind", tag = "5")]
-    pub resource: i32,
-    /// Name of the resource, or "*" for all of them. Ignored for the cluster.
-    #[prost(string, tag = "6")]
-    pub name: ::prost::alloc::string::String,
-    /// Whether the rule applies to all resources whose names start with "name".
-    #[prost(bool, tag = "7")]
-    pub prefix: bool,
-}
-/// Changes access rules. Removals are applied first.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ChangeAccessRulesRequest {
-    /// Rules to add.
-    #[prost(message, repeated, tag = "1")]
-    pub add: ::prost::alloc::vec::Vec<AccessRule>,
-    /// Rules to remove. A rule is removed only if all of its fields match.
-    #[prost(message, repeated, tag = "2")]
-    pub remove: ::prost::alloc::vec::Vec<AccessRule>,
-}
-/// The rules have changed.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ChangeAccessRulesResponse {
-    /// Metadata version that includes the change.
-    #[prost(uint64, tag = "1")]
-    pub metadata_version: u64,
-}
-/// Lists access rules.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListAccessRulesRequest {}
-/// All access rules.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListAccessRulesResponse {
-    /// The rules, ordered by user.
-    #[prost(message, repeated, tag = "1")]
-    pub rules: ::prost::alloc::vec::Vec<AccessRule>,
-}
-/// Limits the rates at which clients send records to a node and receive records from it. All clients with the
-/// same user or client id share one quota. If a client exceeds its quota, the node delays the client's next
-/// request. Calls to Produce are the exception: they are rejected with THROTTLED.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Quota {
-    /// Limit for produced records. Absent means no limit.
-    #[prost(uint64, optional, tag = "3")]
-    pub produce_bytes_per_second: ::core::option::Option<u64>,
-    /// Limit for consumed records. Absent means no limit.
-    #[prost(uint64, optional, tag = "4")]
-    pub consume_bytes_per_second: ::core::option::Option<u64>,
-    /// The clients that share the quota. If a client's user and its client id both have a quota, only the user's
-    /// quota applies.
-    #[prost(oneof = "quota::Entity", tags = "1, 2")]
-    pub entity: ::core::option::Option<quota::Entity>,
-}
-/// Nested message and enum types in `Quota`.
-pub mod quota {
-    /// The clients that share the quota. If a client's user and its client id both have a quota, only the user's
-    /// quota applies.
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Entity {
-        /// Name of the user, or "*" for each user without a quota of its own. Clients that connect without
-        /// authentication count as the user "ANONYMOUS".
-        #[prost(string, tag = "1")]
-        User(::prost::alloc::string::String),
-        /// Client id of Kafka clients, or "*" for each client id without a quota of its own.
-        #[prost(string, tag = "2")]
-        ClientId(::prost::alloc::string::String),
-    }
-}
-/// Changes a quota.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetQuotaRequest {
-    /// The quota with its new limits. An absent limit stays unchanged, and 0 removes the limit.
-    #[prost(message, optional, tag = "1")]
-    pub quota: ::core::option::Option<Quota>,
-}
-/// The quota has changed.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetQuotaResponse {
-    /// Metadata version that includes the change.
-    #[prost(uint64, tag = "1")]
-    pub metadata_version: u64,
-}
-/// Lists quotas.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListQuotasRequest {}
-/// All quotas.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListQuotasResponse {
-    /// The quotas for users, followed by those for client ids, each ordered by name.
-    #[prost(message, repeated, tag = "1")]
-    pub quotas: ::prost::alloc::vec::Vec<Quota>,
-}
-/// Revokes all certificates issued to a user so far. If the caller itself uses a certificate of this user, only
-/// older certificates are revoked, and the caller's certificate must have been issued within the last hour.
-/// Otherwise, the call fails with INVALID_REQUEST, because the caller might be using the lost certificate.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RevokeCertificatesRequest {
-    /// Name of the user.
-    #[prost(string, tag = "1")]
-    pub user: ::prost::alloc::string::String,
-}
-/// The certificates have been revoked.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RevokeCertificatesResponse {
-    /// Metadata version that includes the change.
-    #[prost(uint64, tag = "1")]
-    pub metadata_version: u64,
-    /// Time in milliseconds since the Unix epoch. All certificates issued to the user before this time are
-    /// revoked.
-    #[prost(int64, tag = "2")]
-    pub issued_before_ms: i64,
-}
-/// Asks for a link to the console of the node that answers.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CreateConsoleLinkRequest {}
-/// A link to the console.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CreateConsoleLinkResponse {
-    /// The link. Keep it as secret as a password.
-    #[prost(string, tag = "1")]
-    pub url: ::prost::alloc::string::String,
-}
-/// An operation on a resource. The operations have Kafka's names and meaning.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum AccessOperation {
-    /// Not a valid operation.
-    Unspecified = 0,
-    /// All operations.
-    All = 1,
-    /// Reading records, or being a member of a group.
-    Read = 2,
-    /// Writing records.
-    Write = 3,
-    /// Creating topics.
-    Create = 4,
-    /// Deleting topics, records or groups.
-    Delete = 5,
-    /// Changing partitions or the cluster.
-    Alter = 6,
-    /// Seeing that a resource exists, and viewing its state. Included in read, write, delete and alter.
-    Describe = 7,
-    /// Operations between nodes.
-    ClusterAction = 8,
-    /// Viewing settings. Included in alter-configs.
-    DescribeConfigs = 9,
-    /// Changing settings.
-    AlterConfigs = 10,
-    /// Writing idempotently. Included in write.
-    IdempotentWrite = 11,
-}
-impl AccessOperation {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "ACCESS_OPERATION_UNSPECIFIED",
-            Self::All => "ACCESS_OPERATION_ALL",
-            Self::Read => "ACCESS_OPERATION_READ",
-            Self::Write => "ACCESS_OPERATION_WRITE",
-            Self::Create => "ACCESS_OPERATION_CREATE",
-            Self::Delete => "ACCESS_OPERATION_DELETE",
-            Self::Alter => "ACCESS_OPERATION_ALTER",
-            Self::Describe => "ACCESS_OPERATION_DESCRIBE",
-            Self::ClusterAction => "ACCESS_OPERATION_CLUSTER_ACTION",
-            Self::DescribeConfigs => "ACCESS_OPERATION_DESCRIBE_CONFIGS",
-            Self::AlterConfigs => "ACCESS_OPERATION_ALTER_CONFIGS",
-            Self::IdempotentWrite => "ACCESS_OPERATION_IDEMPOTENT_WRITE",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "ACCESS_OPERATION_UNSPECIFIED" => Some(Self::Unspecified),
-            "ACCESS_OPERATION_ALL" => Some(Self::All),
-            "ACCESS_OPERATION_READ" => Some(Self::Read),
-            "ACCESS_OPERATION_WRITE" => Some(Self::Write),
-            "ACCESS_OPERATION_CREATE" => Some(Self::Create),
-            "ACCESS_OPERATION_DELETE" => Some(Self::Delete),
-            "ACCESS_OPERATION_ALTER" => Some(Self::Alter),
-            "ACCESS_OPERATION_DESCRIBE" => Some(Self::Describe),
-            "ACCESS_OPERATION_CLUSTER_ACTION" => Some(Self::ClusterAction),
-            "ACCESS_OPERATION_DESCRIBE_CONFIGS" => Some(Self::DescribeConfigs),
-            "ACCESS_OPERATION_ALTER_CONFIGS" => Some(Self::AlterConfigs),
-            "ACCESS_OPERATION_IDEMPOTENT_WRITE" => Some(Self::IdempotentWrite),
-            _ => None,
-        }
-    }
-}
-/// Kind of a resource.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum ResourceKind {
-    /// Not a valid kind.
-    Unspecified = 0,
-    /// A topic.
-    Topic = 1,
-    /// A consumer group.
-    Group = 2,
-    /// The cluster.
-    Cluster = 3,
-    /// The id of a producer that uses transactions.
-    TransactionalId = 4,
-    /// A subject of the schema registry. The rules for a topic also cover its subjects TOPIC-key and TOPIC-value.
-    Subject = 5,
-}
-impl ResourceKind {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "RESOURCE_KIND_UNSPECIFIED",
-            Self::Topic => "RESOURCE_KIND_TOPIC",
-            Self::Group => "RESOURCE_KIND_GROUP",
-            Self::Cluster => "RESOURCE_KIND_CLUSTER",
-            Self::TransactionalId => "RESOURCE_KIND_TRANSACTIONAL_ID",
-            Self::Subject => "RESOURCE_KIND_SUBJECT",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "RESOURCE_KIND_UNSPECIFIED" => Some(Self::Unspecified),
-            "RESOURCE_KIND_TOPIC" => Some(Self::Topic),
-            "RESOURCE_KIND_GROUP" => Some(Self::Group),
-            "RESOURCE_KIND_CLUSTER" => Some(Self::Cluster),
-            "RESOURCE_KIND_TRANSACTIONAL_ID" => Some(Self::TransactionalId),
-            "RESOURCE_KIND_SUBJECT" => Some(Self::Subject),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod access_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Administers users, access rules and quotas. Only clusters with TLS enforce access rules.
-    ///
-    /// When a call returns, its change is durable and in effect on the responding node. It takes effect on the other
-    /// nodes slightly later. Changes are safe to retry. A failed call ends with a status; see ErrorDetail.
-    #[derive(Debug, Clone)]
-    pub struct AccessServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl AccessServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> AccessServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> AccessServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            AccessServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Creates a user, or replaces the password of an existing one.
-        pub async fn set_user(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SetUserRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetUserResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.AccessService/SetUser",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.AccessService", "SetUser"));
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Tells whether SetUser would change a password. Changes nothing, but needs the same right.
-        pub async fn check_password(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CheckPasswordRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CheckPasswordResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.AccessService/CheckPassword",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.AccessService", "CheckPassword"));
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Deletes a user. Open connections that were authenticated with the user's password lose their permissions.
-        pub async fn delete_user(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DeleteUserRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteUserResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.AccessService/DeleteUser",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.AccessService", "DeleteUser"));
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Lists the users that have a password.
-        pub async fn list_users(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListUsersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListUsersResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.AccessService/ListUsers",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.AccessService", "ListUsers"));
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Adds and removes access rules.
-        pub async fn change_access_rules(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ChangeAccessRulesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangeAccessRulesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.AccessService/ChangeAccessRules",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("highwater.v1.AccessService", "ChangeAccessRules"),
-                );
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Lists all access rules.
-        pub async fn list_access_rules(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListAccessRulesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListAccessRulesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.AccessService/ListAccessRules",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("highwater.v1.AccessService", "ListAccessRules"),
-                );
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Changes or removes a quota.
-        pub async fn set_quota(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SetQuotaRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetQuotaResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.AccessService/SetQuota",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.AccessService", "SetQuota"));
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Lists all quotas.
-        pub async fn list_quotas(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListQuotasRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListQuotasResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.AccessService/ListQuotas",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.AccessService", "ListQuotas"));
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Revokes the certificates of a user. Open connections that were authenticated with them lose their
-        /// permissions.
-        pub async fn revoke_certificates(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RevokeCertificatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RevokeCertificatesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.AccessService/RevokeCertificates",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("highwater.v1.AccessService", "RevokeCertificates"),
-                );
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Returns a link to the console that logs a browser in as the caller. It works once, within five minutes.
-        pub async fn create_console_link(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CreateConsoleLinkRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CreateConsoleLinkResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.AccessService/CreateConsoleLink",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("highwater.v1.AccessService", "CreateConsoleLink"),
-                );
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-    }
-}
-/// Generated server implementations.
-pub mod access_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with AccessServiceServer.
-    #[async_trait]
-    pub trait AccessService: std::marker::Send + std::marker::Sync + 'static {
-        /// Creates a user, or replaces the password of an existing one.
-        async fn set_user(
-            &self,
-            request: tonic::Request<super::SetUserRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetUserResponse>, tonic::Status>;
-        /// Tells whether SetUser would change a password. Changes nothing, but needs the same right.
-        async fn check_password(
-            &self,
-            request: tonic::Request<super::CheckPasswordRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CheckPasswordResponse>,
-            tonic::Status,
-        >;
-        /// Deletes a user. Open connections that were authenticated with the user's password lose their permissions.
-        async fn delete_user(
-            &self,
-            request: tonic::Request<super::DeleteUserRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteUserResponse>,
-            tonic::Status,
-        >;
-        /// Lists the users that have a password.
-        async fn list_users(
-            &self,
-            request: tonic::Request<super::ListUsersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListUsersResponse>,
-            tonic::Status,
-        >;
-        /// Adds and removes access rules.
-        async fn change_access_rules(
-            &self,
-            request: tonic::Request<super::ChangeAccessRulesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangeAccessRulesResponse>,
-            tonic::Status,
-        >;
-        /// Lists all access rules.
-        async fn list_access_rules(
-            &self,
-            request: tonic::Request<super::ListAccessRulesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListAccessRulesResponse>,
-            tonic::Status,
-        >;
-        /// Changes or removes a quota.
-        async fn set_quota(
-            &self,
-            request: tonic::Request<super::SetQuotaRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetQuotaResponse>,
-            tonic::Status,
-        >;
-        /// Lists all quotas.
-        async fn list_quotas(
-            &self,
-            request: tonic::Request<super::ListQuotasRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListQuotasResponse>,
-            tonic::Status,
-        >;
-        /// Revokes the certificates of a user. Open connections that were authenticated with them lose their
-        /// permissions.
-        async fn revoke_certificates(
-            &self,
-            request: tonic::Request<super::RevokeCertificatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RevokeCertificatesResponse>,
-            tonic::Status,
-        >;
-        /// Returns a link to the console that logs a browser in as the caller. It works once, within five minutes.
-        async fn create_console_link(
-            &self,
-            request: tonic::Request<super::CreateConsoleLinkRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CreateConsoleLinkResponse>,
-            tonic::Status,
-        >;
-    }
-    /// Administers users, access rules and quotas. Only clusters with TLS enforce access rules.
-    ///
-    /// When a call returns, its change is durable and in effect on the responding node. It takes effect on the other
-    /// nodes slightly later. Changes are safe to retry. A failed call ends with a status; see ErrorDetail.
-    #[derive(Debug)]
-    pub struct AccessServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> AccessServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for AccessServiceServer<T>
-    where
-        T: AccessService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/highwater.v1.AccessService/SetUser" => {
-                    #[allow(non_camel_case_types)]
-                    struct SetUserSvc<T: AccessService>(pub Arc<T>);
-                    impl<
-                        T: AccessService,
-                    > tonic::server::UnaryService<super::SetUserRequest>
-                    for SetUserSvc<T> {
-                        type Response = super::SetUserResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetUserRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as AccessService>::set_user(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SetUserSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.AccessService/CheckPassword" => {
-                    #[allow(non_camel_case_types)]
-                    struct CheckPasswordSvc<T: AccessService>(pub Arc<T>);
-                    impl<
-                        T: AccessService,
-                    > tonic::server::UnaryService<super::CheckPasswordRequest>
-                    for CheckPasswordSvc<T> {
-                        type Response = super::CheckPasswordResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CheckPasswordRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as AccessService>::check_password(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CheckPasswordSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.AccessService/DeleteUser" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteUserSvc<T: AccessService>(pub Arc<T>);
-                    impl<
-                        T: AccessService,
-                    > tonic::server::UnaryService<super::DeleteUserRequest>
-                    for DeleteUserSvc<T> {
-                        type Response = super::DeleteUserResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteUserRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as AccessService>::delete_user(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteUserSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.AccessService/ListUsers" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListUsersSvc<T: AccessService>(pub Arc<T>);
-                    impl<
-                        T: AccessService,
-                    > tonic::server::UnaryService<super::ListUsersRequest>
-                    for ListUsersSvc<T> {
-                        type Response = super::ListUsersResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListUsersRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as AccessService>::list_users(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListUsersSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.AccessService/ChangeAccessRules" => {
-                    #[allow(non_camel_case_types)]
-                    struct ChangeAccessRulesSvc<T: AccessService>(pub Arc<T>);
-                    impl<
-                        T: AccessService,
-                    > tonic::server::UnaryService<super::ChangeAccessRulesRequest>
-                    for ChangeAccessRulesSvc<T> {
-                        type Response = super::ChangeAccessRulesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ChangeAccessRulesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as AccessService>::change_access_rules(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ChangeAccessRulesSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.AccessService/ListAccessRules" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListAccessRulesSvc<T: AccessService>(pub Arc<T>);
-                    impl<
-                        T: AccessService,
-                    > tonic::server::UnaryService<super::ListAccessRulesRequest>
-                    for ListAccessRulesSvc<T> {
-                        type Response = super::ListAccessRulesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListAccessRulesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as AccessService>::list_access_rules(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListAccessRulesSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.AccessService/SetQuota" => {
-                    #[allow(non_camel_case_types)]
-                    struct SetQuotaSvc<T: AccessService>(pub Arc<T>);
-                    impl<
-                        T: AccessService,
-                    > tonic::server::UnaryService<super::SetQuotaRequest>
-                    for SetQuotaSvc<T> {
-                        type Response = super::SetQuotaResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetQuotaRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as AccessService>::set_quota(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SetQuotaSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.AccessService/ListQuotas" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListQuotasSvc<T: AccessService>(pub Arc<T>);
-                    impl<
-                        T: AccessService,
-                    > tonic::server::UnaryService<super::ListQuotasRequest>
-                    for ListQuotasSvc<T> {
-                        type Response = super::ListQuotasResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListQuotasRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as AccessService>::list_quotas(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListQuotasSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.AccessService/RevokeCertificates" => {
-                    #[allow(non_camel_case_types)]
-                    struct RevokeCertificatesSvc<T: AccessService>(pub Arc<T>);
-                    impl<
-                        T: AccessService,
-                    > tonic::server::UnaryService<super::RevokeCertificatesRequest>
-                    for RevokeCertificatesSvc<T> {
-                        type Response = super::RevokeCertificatesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RevokeCertificatesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as AccessService>::revoke_certificates(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RevokeCertificatesSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.AccessService/CreateConsoleLink" => {
-                    #[allow(non_camel_case_types)]
-                    struct CreateConsoleLinkSvc<T: AccessService>(pub Arc<T>);
-                    impl<
-                        T: AccessService,
-                    > tonic::server::UnaryService<super::CreateConsoleLinkRequest>
-                    for CreateConsoleLinkSvc<T> {
-                        type Response = super::CreateConsoleLinkResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CreateConsoleLinkRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as AccessService>::create_console_link(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CreateConsoleLinkSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for AccessServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "highwater.v1.AccessService";
-    impl<T> tonic::server::NamedService for AccessServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
 /// A batch for a partition.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProduceRequest {
@@ -8043,6 +6698,1351 @@ pub mod log_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "highwater.v1.LogService";
     impl<T> tonic::server::NamedService for LogServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Creates a user or replaces a password.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetUserRequest {
+    /// Name of the user, 1 to 255 bytes.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// New password. The cluster stores only a hash.
+    #[prost(string, tag = "2")]
+    pub password: ::prost::alloc::string::String,
+}
+/// The user has been stored with the new password.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetUserResponse {
+    /// Metadata version that includes the change.
+    #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+}
+/// Compares a password with the stored hash.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckPasswordRequest {
+    /// Name of the user.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Password to compare.
+    #[prost(string, tag = "2")]
+    pub password: ::prost::alloc::string::String,
+}
+/// The result of the comparison.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckPasswordResponse {
+    /// Whether the user exists, and has this password.
+    #[prost(bool, tag = "1")]
+    pub is_current: bool,
+}
+/// Deletes a user.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteUserRequest {
+    /// Name of the user.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Whether to also remove the user's quota and the rules that allow it something. Its deny rules stay, because a
+    /// certificate or a login token of that name still works.
+    #[prost(bool, tag = "2")]
+    pub with_rights: bool,
+}
+/// The user no longer exists.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteUserResponse {
+    /// Metadata version that includes the change.
+    #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+    /// Number of deny rules that still name the user. Present if "with_rights" was set.
+    #[prost(uint32, optional, tag = "2")]
+    pub kept_deny_rules: ::core::option::Option<u32>,
+}
+/// Lists users.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListUsersRequest {}
+/// All users that have a password.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListUsersResponse {
+    /// Names of the users, sorted.
+    #[prost(string, repeated, tag = "1")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The certificates of the cluster's authorities in PEM format, which a user's programs must trust. Empty without TLS.
+    #[prost(string, tag = "2")]
+    pub authorities: ::prost::alloc::string::String,
+}
+/// Allows a user to perform an operation, or denies it. Operations that no rule allows are denied. The user
+/// "admin" has full access. On a node without logins, all clients count as the user "ANONYMOUS", and only deny
+/// rules for topics, groups and transactional ids apply.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccessRule {
+    /// Name of the user, or "*" for all users.
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+    /// IP address of the clients to which the rule applies. Empty means all addresses.
+    #[prost(string, tag = "2")]
+    pub host: ::prost::alloc::string::String,
+    /// Operation that is allowed or denied.
+    #[prost(enumeration = "AccessOperation", tag = "3")]
+    pub operation: i32,
+    /// Whether the rule denies the operation. Deny rules take precedence over allow rules.
+    #[prost(bool, tag = "4")]
+    pub deny: bool,
+    /// Kind of the resource.
+    #[prost(enumeration = "ResourceKind", tag = "5")]
+    pub resource: i32,
+    /// Name of the resource, or "*" for all of them. Ignored for the cluster.
+    #[prost(string, tag = "6")]
+    pub name: ::prost::alloc::string::String,
+    /// Whether the rule applies to all resources whose names start with "name".
+    #[prost(bool, tag = "7")]
+    pub prefix: bool,
+}
+/// Changes access rules. Removals are applied first.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeAccessRulesRequest {
+    /// Rules to add.
+    #[prost(message, repeated, tag = "1")]
+    pub add: ::prost::alloc::vec::Vec<AccessRule>,
+    /// Rules to remove. A rule is removed only if all of its fields match.
+    #[prost(message, repeated, tag = "2")]
+    pub remove: ::prost::alloc::vec::Vec<AccessRule>,
+}
+/// The rules have changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeAccessRulesResponse {
+    /// Metadata version that includes the change.
+    #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+}
+/// Lists access rules.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListAccessRulesRequest {}
+/// All access rules.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListAccessRulesResponse {
+    /// The rules, ordered by user.
+    #[prost(message, repeated, tag = "1")]
+    pub rules: ::prost::alloc::vec::Vec<AccessRule>,
+}
+/// Limits the rates at which clients send records to a node and receive records from it. All clients with the
+/// same user or client id share one quota. If a client exceeds its quota, the node delays the client's next
+/// request. Calls to Produce are the exception: they are rejected with THROTTLED.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Quota {
+    /// Limit for produced records. Absent means no limit.
+    #[prost(uint64, optional, tag = "3")]
+    pub produce_bytes_per_second: ::core::option::Option<u64>,
+    /// Limit for consumed records. Absent means no limit.
+    #[prost(uint64, optional, tag = "4")]
+    pub consume_bytes_per_second: ::core::option::Option<u64>,
+    /// The clients that share the quota. If a client's user and its client id both have a quota, only the user's
+    /// quota applies.
+    #[prost(oneof = "quota::Entity", tags = "1, 2")]
+    pub entity: ::core::option::Option<quota::Entity>,
+}
+/// Nested message and enum types in `Quota`.
+pub mod quota {
+    /// The clients that share the quota. If a client's user and its client id both have a quota, only the user's
+    /// quota applies.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Entity {
+        /// Name of the user, or "*" for each user without a quota of its own. Clients that connect without
+        /// authentication count as the user "ANONYMOUS".
+        #[prost(string, tag = "1")]
+        User(::prost::alloc::string::String),
+        /// Client id of Kafka clients, or "*" for each client id without a quota of its own.
+        #[prost(string, tag = "2")]
+        ClientId(::prost::alloc::string::String),
+    }
+}
+/// Changes a quota.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetQuotaRequest {
+    /// The quota with its new limits. An absent limit stays unchanged, and 0 removes the limit.
+    #[prost(message, optional, tag = "1")]
+    pub quota: ::core::option::Option<Quota>,
+}
+/// The quota has changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetQuotaResponse {
+    /// Metadata version that includes the change.
+    #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+}
+/// Lists quotas.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListQuotasRequest {}
+/// All quotas.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListQuotasResponse {
+    /// The quotas for users, followed by those for client ids, each ordered by name.
+    #[prost(message, repeated, tag = "1")]
+    pub quotas: ::prost::alloc::vec::Vec<Quota>,
+}
+/// Revokes all certificates issued to a user so far. If the caller itself uses a certificate of this user, only
+/// older certificates are revoked, and the caller's certificate must have been issued within the last hour.
+/// Otherwise, the call fails with INVALID_REQUEST, because the caller might be using the lost certificate.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeCertificatesRequest {
+    /// Name of the user.
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+}
+/// The certificates have been revoked.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeCertificatesResponse {
+    /// Metadata version that includes the change.
+    #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+    /// Time in milliseconds since the Unix epoch. All certificates issued to the user before this time are
+    /// revoked.
+    #[prost(int64, tag = "2")]
+    pub issued_before_ms: i64,
+}
+/// Asks for a link to the console of the node that answers.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateConsoleLinkRequest {}
+/// A link to the console.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateConsoleLinkResponse {
+    /// The link. Keep it as secret as a password.
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+}
+/// An operation on a resource. The operations have Kafka's names and meaning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AccessOperation {
+    /// Not a valid operation.
+    Unspecified = 0,
+    /// All operations.
+    All = 1,
+    /// Reading records, or being a member of a group.
+    Read = 2,
+    /// Writing records.
+    Write = 3,
+    /// Creating topics.
+    Create = 4,
+    /// Deleting topics, records or groups.
+    Delete = 5,
+    /// Changing partitions or the cluster.
+    Alter = 6,
+    /// Seeing that a resource exists, and viewing its state. Included in read, write, delete and alter.
+    Describe = 7,
+    /// Operations between nodes.
+    ClusterAction = 8,
+    /// Viewing settings. Included in alter-configs.
+    DescribeConfigs = 9,
+    /// Changing settings.
+    AlterConfigs = 10,
+    /// Writing idempotently. Included in write.
+    IdempotentWrite = 11,
+}
+impl AccessOperation {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ACCESS_OPERATION_UNSPECIFIED",
+            Self::All => "ACCESS_OPERATION_ALL",
+            Self::Read => "ACCESS_OPERATION_READ",
+            Self::Write => "ACCESS_OPERATION_WRITE",
+            Self::Create => "ACCESS_OPERATION_CREATE",
+            Self::Delete => "ACCESS_OPERATION_DELETE",
+            Self::Alter => "ACCESS_OPERATION_ALTER",
+            Self::Describe => "ACCESS_OPERATION_DESCRIBE",
+            Self::ClusterAction => "ACCESS_OPERATION_CLUSTER_ACTION",
+            Self::DescribeConfigs => "ACCESS_OPERATION_DESCRIBE_CONFIGS",
+            Self::AlterConfigs => "ACCESS_OPERATION_ALTER_CONFIGS",
+            Self::IdempotentWrite => "ACCESS_OPERATION_IDEMPOTENT_WRITE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ACCESS_OPERATION_UNSPECIFIED" => Some(Self::Unspecified),
+            "ACCESS_OPERATION_ALL" => Some(Self::All),
+            "ACCESS_OPERATION_READ" => Some(Self::Read),
+            "ACCESS_OPERATION_WRITE" => Some(Self::Write),
+            "ACCESS_OPERATION_CREATE" => Some(Self::Create),
+            "ACCESS_OPERATION_DELETE" => Some(Self::Delete),
+            "ACCESS_OPERATION_ALTER" => Some(Self::Alter),
+            "ACCESS_OPERATION_DESCRIBE" => Some(Self::Describe),
+            "ACCESS_OPERATION_CLUSTER_ACTION" => Some(Self::ClusterAction),
+            "ACCESS_OPERATION_DESCRIBE_CONFIGS" => Some(Self::DescribeConfigs),
+            "ACCESS_OPERATION_ALTER_CONFIGS" => Some(Self::AlterConfigs),
+            "ACCESS_OPERATION_IDEMPOTENT_WRITE" => Some(Self::IdempotentWrite),
+            _ => None,
+        }
+    }
+}
+/// Kind of a resource.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ResourceKind {
+    /// Not a valid kind.
+    Unspecified = 0,
+    /// A topic.
+    Topic = 1,
+    /// A consumer group.
+    Group = 2,
+    /// The cluster.
+    Cluster = 3,
+    /// The id of a producer that uses transactions.
+    TransactionalId = 4,
+    /// A subject of the schema registry. The rules for a topic also cover its subjects TOPIC-key and TOPIC-value.
+    Subject = 5,
+}
+impl ResourceKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RESOURCE_KIND_UNSPECIFIED",
+            Self::Topic => "RESOURCE_KIND_TOPIC",
+            Self::Group => "RESOURCE_KIND_GROUP",
+            Self::Cluster => "RESOURCE_KIND_CLUSTER",
+            Self::TransactionalId => "RESOURCE_KIND_TRANSACTIONAL_ID",
+            Self::Subject => "RESOURCE_KIND_SUBJECT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RESOURCE_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "RESOURCE_KIND_TOPIC" => Some(Self::Topic),
+            "RESOURCE_KIND_GROUP" => Some(Self::Group),
+            "RESOURCE_KIND_CLUSTER" => Some(Self::Cluster),
+            "RESOURCE_KIND_TRANSACTIONAL_ID" => Some(Self::TransactionalId),
+            "RESOURCE_KIND_SUBJECT" => Some(Self::Subject),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod access_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Administers users, access rules and quotas. Only clusters with TLS enforce access rules.
+    ///
+    /// When a call returns, its change is durable and in effect on the responding node. It takes effect on the other
+    /// nodes slightly later. Changes are safe to retry. A failed call ends with a status; see ErrorDetail.
+    #[derive(Debug, Clone)]
+    pub struct AccessServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl AccessServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> AccessServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> AccessServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            AccessServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Creates a user, or replaces the password of an existing one.
+        pub async fn set_user(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetUserResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/SetUser",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AccessService", "SetUser"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Tells whether SetUser would change a password. Changes nothing, but needs the same right.
+        pub async fn check_password(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckPasswordRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckPasswordResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/CheckPassword",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AccessService", "CheckPassword"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Deletes a user. Open connections that were authenticated with the user's password lose their permissions.
+        pub async fn delete_user(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteUserResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/DeleteUser",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AccessService", "DeleteUser"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists the users that have a password.
+        pub async fn list_users(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListUsersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListUsersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/ListUsers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AccessService", "ListUsers"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Adds and removes access rules.
+        pub async fn change_access_rules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeAccessRulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAccessRulesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/ChangeAccessRules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.AccessService", "ChangeAccessRules"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists all access rules.
+        pub async fn list_access_rules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListAccessRulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListAccessRulesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/ListAccessRules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.AccessService", "ListAccessRules"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Changes or removes a quota.
+        pub async fn set_quota(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetQuotaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetQuotaResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/SetQuota",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AccessService", "SetQuota"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists all quotas.
+        pub async fn list_quotas(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListQuotasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListQuotasResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/ListQuotas",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AccessService", "ListQuotas"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Revokes the certificates of a user. Open connections that were authenticated with them lose their
+        /// permissions.
+        pub async fn revoke_certificates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RevokeCertificatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeCertificatesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/RevokeCertificates",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.AccessService", "RevokeCertificates"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Returns a link to the console that logs a browser in as the caller. It works once, within five minutes.
+        pub async fn create_console_link(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateConsoleLinkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateConsoleLinkResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/CreateConsoleLink",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.AccessService", "CreateConsoleLink"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+    }
+}
+/// Generated server implementations.
+pub mod access_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with AccessServiceServer.
+    #[async_trait]
+    pub trait AccessService: std::marker::Send + std::marker::Sync + 'static {
+        /// Creates a user, or replaces the password of an existing one.
+        async fn set_user(
+            &self,
+            request: tonic::Request<super::SetUserRequest>,
+        ) -> std::result::Result<tonic::Response<super::SetUserResponse>, tonic::Status>;
+        /// Tells whether SetUser would change a password. Changes nothing, but needs the same right.
+        async fn check_password(
+            &self,
+            request: tonic::Request<super::CheckPasswordRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckPasswordResponse>,
+            tonic::Status,
+        >;
+        /// Deletes a user. Open connections that were authenticated with the user's password lose their permissions.
+        async fn delete_user(
+            &self,
+            request: tonic::Request<super::DeleteUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteUserResponse>,
+            tonic::Status,
+        >;
+        /// Lists the users that have a password.
+        async fn list_users(
+            &self,
+            request: tonic::Request<super::ListUsersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListUsersResponse>,
+            tonic::Status,
+        >;
+        /// Adds and removes access rules.
+        async fn change_access_rules(
+            &self,
+            request: tonic::Request<super::ChangeAccessRulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAccessRulesResponse>,
+            tonic::Status,
+        >;
+        /// Lists all access rules.
+        async fn list_access_rules(
+            &self,
+            request: tonic::Request<super::ListAccessRulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListAccessRulesResponse>,
+            tonic::Status,
+        >;
+        /// Changes or removes a quota.
+        async fn set_quota(
+            &self,
+            request: tonic::Request<super::SetQuotaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetQuotaResponse>,
+            tonic::Status,
+        >;
+        /// Lists all quotas.
+        async fn list_quotas(
+            &self,
+            request: tonic::Request<super::ListQuotasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListQuotasResponse>,
+            tonic::Status,
+        >;
+        /// Revokes the certificates of a user. Open connections that were authenticated with them lose their
+        /// permissions.
+        async fn revoke_certificates(
+            &self,
+            request: tonic::Request<super::RevokeCertificatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeCertificatesResponse>,
+            tonic::Status,
+        >;
+        /// Returns a link to the console that logs a browser in as the caller. It works once, within five minutes.
+        async fn create_console_link(
+            &self,
+            request: tonic::Request<super::CreateConsoleLinkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateConsoleLinkResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Administers users, access rules and quotas. Only clusters with TLS enforce access rules.
+    ///
+    /// When a call returns, its change is durable and in effect on the responding node. It takes effect on the other
+    /// nodes slightly later. Changes are safe to retry. A failed call ends with a status; see ErrorDetail.
+    #[derive(Debug)]
+    pub struct AccessServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> AccessServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for AccessServiceServer<T>
+    where
+        T: AccessService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/highwater.v1.AccessService/SetUser" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetUserSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::SetUserRequest>
+                    for SetUserSvc<T> {
+                        type Response = super::SetUserResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetUserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::set_user(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetUserSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AccessService/CheckPassword" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckPasswordSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::CheckPasswordRequest>
+                    for CheckPasswordSvc<T> {
+                        type Response = super::CheckPasswordResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckPasswordRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::check_password(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckPasswordSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AccessService/DeleteUser" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteUserSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::DeleteUserRequest>
+                    for DeleteUserSvc<T> {
+                        type Response = super::DeleteUserResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteUserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::delete_user(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteUserSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AccessService/ListUsers" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListUsersSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::ListUsersRequest>
+                    for ListUsersSvc<T> {
+                        type Response = super::ListUsersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListUsersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::list_users(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListUsersSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AccessService/ChangeAccessRules" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeAccessRulesSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::ChangeAccessRulesRequest>
+                    for ChangeAccessRulesSvc<T> {
+                        type Response = super::ChangeAccessRulesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeAccessRulesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::change_access_rules(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeAccessRulesSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AccessService/ListAccessRules" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListAccessRulesSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::ListAccessRulesRequest>
+                    for ListAccessRulesSvc<T> {
+                        type Response = super::ListAccessRulesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListAccessRulesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::list_access_rules(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListAccessRulesSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AccessService/SetQuota" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetQuotaSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::SetQuotaRequest>
+                    for SetQuotaSvc<T> {
+                        type Response = super::SetQuotaResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetQuotaRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::set_quota(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetQuotaSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AccessService/ListQuotas" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListQuotasSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::ListQuotasRequest>
+                    for ListQuotasSvc<T> {
+                        type Response = super::ListQuotasResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListQuotasRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::list_quotas(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListQuotasSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AccessService/RevokeCertificates" => {
+                    #[allow(non_camel_case_types)]
+                    struct RevokeCertificatesSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::RevokeCertificatesRequest>
+                    for RevokeCertificatesSvc<T> {
+                        type Response = super::RevokeCertificatesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RevokeCertificatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::revoke_certificates(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RevokeCertificatesSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AccessService/CreateConsoleLink" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateConsoleLinkSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::CreateConsoleLinkRequest>
+                    for CreateConsoleLinkSvc<T> {
+                        type Response = super::CreateConsoleLinkResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateConsoleLinkRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::create_console_link(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateConsoleLinkSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for AccessServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "highwater.v1.AccessService";
+    impl<T> tonic::server::NamedService for AccessServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

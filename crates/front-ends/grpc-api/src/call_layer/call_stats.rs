@@ -37,8 +37,8 @@ pub(super) const CODES: [&str; 17] = [
 
 /// Unary methods that can wait by design: for records, for changes or for data to be moved. Their calls are
 /// never logged as slow.
-const WAITING_METHODS: [&str; 8] =
-    ["Fetch", "Read", "Poll", "Take", "Heartbeat", "Birth", "RemoveNode", "TransferLeader"];
+const WAITING_METHODS: [&str; 9] =
+    ["Fetch", "FetchPage", "Read", "Poll", "Take", "Heartbeat", "Birth", "RemoveNode", "TransferLeader"];
 
 /// Upper bound of the first histogram bucket, in microseconds.
 const TIME_FIRST_US: u64 = 64;

@@ -6,11 +6,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_gateway::convert::broker_error::from_detail;
+use highwater_gateway::convert::known_epoch;
 use highwater_gateway::forward::missing_result;
-use highwater_gateway::{BrokerError, Session, StartAt};
+use highwater_gateway::{BrokerError, FoundOffset, OffsetLookup, OffsetQuery, Session, StartAt, TopicRef};
 use highwater_proto::v1;
-use highwater_proto::v1::offset_query::Query;
-use highwater_proto::v1::offset_result::Result as Lookup;
 pub(super) use highwater_readers::start_offset::StartOffset;
 use highwater_readers::start_offset::{QUERIES_PER_PARTITION_MAX, place, queries};
 use highwater_types::{ErrorCode, Offset, TopicId, limits};
@@ -90,49 +89,31 @@ impl StartQuery {
 /// Requests the start offsets from the leader.
 pub(super) async fn find_start(caller: Session, query: StartQuery) -> Found {
     let limit = LEADER_TIMEOUT * (1 << query.failures.min(DOUBLINGS_MAX));
-    let request = v1::ListOffsetsRequest {
-        topic: query.topic.clone(),
-        topic_id: query.topic_id.to_string(),
-        queries: query
-            .partitions
-            .iter()
-            .flat_map(|(key, wanted)| {
-                let end = match wanted.and_then(|(_, epoch)| epoch).filter(|epoch| *epoch > 0) {
-                    Some(epoch) => Query::EndOfEpoch(epoch),
-                    None => Query::Place(v1::OffsetPlace::Earliest.into()),
-                };
-                // Last, and for each partition, so that all have the same number of results.
-                let end = v1::OffsetQuery { partition: key.partition.index.0, query: Some(end) };
-                queries(key.partition.index, query.position).into_iter().chain([end])
-            })
-            .collect(),
-    };
-    let per_partition = request.queries.len() / query.partitions.len().max(1);
-    let listed = match timeout(limit, caller.list_offsets(request)).await {
-        Ok(listed) => listed,
-        Err(_) => {
-            Err(BrokerError::new(ErrorCode::Unavailable, "the leader did not report its offsets in time"))
-        }
-    };
-    let listed = match listed {
-        Ok(listed) => listed,
-        Err(error) => {
-            return Found::Start(query.partitions.iter().map(|(key, _)| (*key, Err(error.clone()))).collect());
-        }
-    };
-    let results = listed.results.chunks(per_partition.max(1)).map(Some).chain(std::iter::repeat(None));
-    let found = query.partitions.iter().zip(results);
-    let start = |wanted: Option<Position>, results: Option<&[v1::OffsetResult]>| {
-        let (end, bounds) = results.and_then(<[_]>::split_last).ok_or_else(missing_result)?;
-        let valid = match (wanted, &end.result) {
-            (Some((offset, Some(1..))), Some(Lookup::Found(end))) => {
-                Some(offset.min(Offset(end.offset.unwrap_or(0))))
-            }
-            (_, Some(Lookup::Error(error))) => return Err(from_detail(error.clone())),
+    let topic = TopicRef { name: query.topic.clone(), id: Some(query.topic_id) };
+    let lookups = query.partitions.iter().flat_map(|(key, wanted)| {
+        let epoch = known_epoch(wanted.and_then(|(_, epoch)| epoch)).filter(|epoch| epoch.0 > 0);
+        // Last, and for each partition, so that all have the same number of results.
+        let end = OffsetLookup::new(
+            key.partition.index,
+            epoch.map_or(OffsetQuery::Earliest, OffsetQuery::EndOfEpoch),
+        );
+        queries(key.partition.index, query.position).into_iter().chain([end])
+    });
+    let lookups: Vec<_> = lookups.collect();
+    let silent =
+        |_| Err(BrokerError::new(ErrorCode::Unavailable, "the leader did not report its offsets in time"));
+    let listed = timeout(limit, caller.find_offsets(&topic, &lookups)).await.unwrap_or_else(silent);
+    let listed = listed.unwrap_or_else(|error| vec![Err(error); lookups.len()]);
+    let start = |wanted: Option<Position>, results: &[Result<FoundOffset, BrokerError>]| {
+        let found = results.iter().cloned().collect::<Result<Vec<_>, _>>()?;
+        let (end, bounds) = found.split_last().ok_or_else(missing_result)?;
+        let valid = match wanted {
+            Some((offset, Some(1..))) => Some(offset.min(end.offset.unwrap_or_default())),
             _ => wanted.map(|(offset, _)| offset),
         };
         place(valid, query.position, bounds)
     };
+    let found = query.partitions.iter().zip(listed.chunks(lookups.len() / query.partitions.len()));
     Found::Start(found.map(|((key, committed), results)| (*key, start(*committed, results))).collect())
 }
 

@@ -4,7 +4,6 @@ use highwater_broker::{BrokerError, TopicRef};
 use highwater_proto::v1;
 use highwater_types::PartitionIndex;
 
-use super::AdminClient;
 use super::authorize::Authorize as _;
 use crate::leader_calls::{Effect, Place};
 use crate::{Session, convert};
@@ -22,8 +21,7 @@ impl Session {
             let below = self.broker.partitions().compact_now(topic, index).await?;
             Ok(v1::CompactPartitionResponse { below_offset: below.0 })
         };
-        let there = |mut client: AdminClient, request| async move { client.compact_partition(request).await };
-        self.administer(Place::Partition(&topic.name, index.0), Effect::Idempotent, &request, here, there).await
+        self.administer(Place::Partition(&topic.name, index.0), Effect::Idempotent, &request, here).await
     }
 
     /// Reports how far each replica of a partition has compacted.
@@ -35,8 +33,7 @@ impl Session {
         let (topic, index) =
             (&convert::topic_ref(request.topic.clone(), &request.topic_id)?, PartitionIndex(request.partition));
         let here = || self.describe_compaction_here(topic, index);
-        let there = |mut client: AdminClient, request| async move { client.describe_compaction(request).await };
-        self.administer(Place::Partition(&topic.name, index.0), Effect::Read, &request, here, there).await
+        self.administer(Place::Partition(&topic.name, index.0), Effect::Read, &request, here).await
     }
 
     async fn describe_compaction_here(

@@ -14,7 +14,7 @@ use super::authorize::Authorize as _;
 use crate::Session;
 use crate::convert::broker_error::detail;
 use crate::convert::topic_description::description;
-use crate::forward::{Forwarding, Origin, PooledClient, await_response, deadline_after, timed_out};
+use crate::forward::{Forwarding, Origin, Within};
 use crate::leader_calls::Effect;
 use crate::leader_calls::{LeaderCalls, Place};
 
@@ -49,7 +49,7 @@ impl Session {
                 return Err(BrokerError::invalid_request(message));
             }
             self.cluster().wait_for_version(request.min_metadata_version).await?;
-            let (calls, mut patience) = (self.leader_calls(), self.leader_calls().patience());
+            let (calls, mut patience) = (self.leader_calls(), self.patience());
             loop {
                 let metadata_version = self.cluster().version();
                 let mut results: Vec<_> = request
@@ -114,11 +114,7 @@ async fn add_remote_state(session: &Session, results: &mut [v1::DescribeTopicsRe
     }
     let asked = names.into_iter().map(|((node, address), asked)| async move {
         let node = LeaderHint { node: NodeId(node), address };
-        let told = tokio::select! {
-        biased;
-        told = ask(&session.forwarding, &node, asked) => told,
-        () = session.leader_calls().until_unreachable(node.node) => Err(timed_out(&node, Effect::Read)),
-        };
+        let told = session.leader_calls().while_reachable(&node, ask(&session.forwarding, &node, asked)).await;
         ((node.node.0, node.address), told)
     });
     let told: BTreeMap<(u64, String), NodeAnswer> = join_all(asked).await.into_iter().gather();
@@ -197,14 +193,12 @@ fn add_replicas(partition: &mut v1::PartitionDescription, told: &v1::PartitionDe
 
 async fn ask(forwarding: &Forwarding, leader: &LeaderHint, asked: NodeQuery) -> NodeAnswer {
     let deadline = if asked.leads { FORWARD_TIMEOUT } else { REPLICA_TIMEOUT };
-    let PooledClient { mut client, slot: _slot } = forwarding.admin(leader)?;
     let request = v1::DescribeTopicsRequest {
         names: asked.names.into_iter().collect(),
         include_offsets: true,
         ..v1::DescribeTopicsRequest::default()
     };
-    let call = client.describe_topics(forwarding.request(request));
-    let answer = await_response(leader, Effect::Read, deadline_after(deadline), call).await?;
+    let answer = forwarding.call(leader, Effect::Read, request, Within::work(deadline)).await?;
     let topics = answer.results.into_iter().filter_map(|result| match result.result {
         Some(Described::Topic(topic)) => Some(topic),
         _ => None,

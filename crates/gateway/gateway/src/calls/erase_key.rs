@@ -3,7 +3,6 @@
 use highwater_broker::BrokerError;
 use highwater_proto::v1;
 
-use super::AdminClient;
 use super::authorize::Authorize as _;
 use crate::leader_calls::{Effect, Place};
 use crate::{Session, convert};
@@ -23,9 +22,8 @@ impl Session {
             let offset = erased.eraser.map(|offset| offset.0);
             Ok(v1::EraseKeyResponse { partition: index.0, offset, had_records: erased.had_records })
         };
-        let there = |mut client: AdminClient, request| async move { client.erase_key(request).await };
         // Without a condition, an attempt that arrives late would erase newer records.
         let effect = if since.is_some() { Effect::Idempotent } else { Effect::Once };
-        self.administer(Place::Partition(&topic.name, index.0), effect, &request, here, there).await
+        self.administer(Place::Partition(&topic.name, index.0), effect, &request, here).await
     }
 }

@@ -9,28 +9,23 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
-use highwater_broker::{
-    BatchCache, Broker, BrokerError, Fetch, FetchOutcome, FetchPartition, Isolation, LeaderHint,
-};
+use highwater_broker::{Broker, BrokerError, Fetch, FetchPartition, Isolation, LeaderHint};
+use highwater_proto::internal::v1::{FetchPageRequest, FetchPageResponse};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, Offset, PartitionIndex, limits};
+use highwater_proto::v1::fetch_result::Result as Outcome;
+use highwater_types::{ErrorCode, PartitionIndex, limits};
 
 use self::large_records::fetch_around;
 use super::authorize::Authorize as _;
 use crate::convert::broker_error::detail;
-use crate::convert::encoded_records::{ENCODED_FORMAT, Encoder};
-use crate::convert::record_format::{self, RecordFormat};
-use crate::convert::{self};
-use crate::forward::{
-    Forwarding, LeaderPart, Origin, PooledClient, await_response, deadline_after, missing_result,
-    split_by_leader,
-};
-use crate::leader_calls::Effect;
-use crate::{MessageLimit, Session};
+use crate::convert::record_format::{RecordFormat, result_size_bytes};
+use crate::forward::{LeaderPart, Origin, split_by_leader};
+use crate::leader_calls::{Effect, FetchFormat, LeaderCalls, LocalFetch, Place, fetch_here};
+use crate::{MessageLimit, Session, convert};
 
-/// Time allowed for another node to read the records, on top of the wait time in the request. The node might
-/// have to read old records from disk.
-const FORWARD_TIMEOUT: Duration = Duration::from_secs(30);
+/// Nodes of 0.6.0 have no `FetchPage`. During a rolling upgrade, they ask `Fetch` for this format instead, and expect the
+/// page as the only batch.
+const PAGE_FORMAT_BELOW_LEVEL_22: i32 = 1000;
 
 /// Maximum size of a partition's result, not counting the topic name and the records. Leaves room for an id,
 /// the offsets and an error message.
@@ -43,15 +38,33 @@ impl Session {
         &self,
         request: v1::FetchRequest,
     ) -> BoxFuture<'_, Result<(v1::FetchResponse, usize), BrokerError>> {
-        let fetcher = Fetcher { broker: &self.broker, forwarding: &self.forwarding, origin: self.origin };
-        let fetch = move |request| fetcher.fetch(request);
+        let fetch = move |request| fetch_anywhere(self.leader_calls(), request);
         Box::pin(self.checked_fetch(request, move |request| async move {
             // Without a limit, the client's own node decides whose turn it is.
-            match self.origin == Origin::Node && request.max_message_bytes == 0 {
-                true => fetch(request).await,
-                false => fetch_around(&self.broker, request, fetch).await,
+            if self.origin != Origin::Node || request.max_message_bytes > 0 {
+                return fetch_around(&self.broker, request, fetch).await;
             }
+            if request.format != PAGE_FORMAT_BELOW_LEVEL_22 {
+                return fetch(request).await;
+            }
+            let (FetchPageResponse { mut results, records }, bytes) =
+                serve(&self.broker, request, FetchFormat::Page).await?;
+            for (result, page) in results.iter_mut().zip(records).filter(|(_, page)| !page.is_empty()) {
+                if let Some(Outcome::Data(data)) = &mut result.result {
+                    data.batches.push(page);
+                }
+            }
+            Ok((v1::FetchResponse { results }, bytes))
         }))
+    }
+
+    /// Like [`Session::fetch`], for the page of another node. It is never forwarded.
+    pub fn fetch_page(
+        &self,
+        request: FetchPageRequest,
+    ) -> BoxFuture<'_, Result<(FetchPageResponse, usize), BrokerError>> {
+        let fetch = |request| serve(&self.broker, request, FetchFormat::Page);
+        Box::pin(self.checked_fetch(request.fetch.unwrap_or_default(), fetch))
     }
 
     /// Like [`Session::fetch`], for partitions that have the same leader. `leader` is `None` if it is this node.
@@ -61,7 +74,7 @@ impl Session {
         leader: Option<&LeaderHint>,
         request: v1::FetchRequest,
     ) -> Result<(v1::FetchResponse, usize), BrokerError> {
-        let fetch = move |request| fetch_from(leader, &self.broker, &self.forwarding, request);
+        let fetch = move |request| fetch_from(self.leader_calls(), leader, request);
         let limited = move |request: v1::FetchRequest| match request.max_message_bytes {
             0 => fetch(request),
             _ => fetch_around(&self.broker, request, fetch).boxed(),
@@ -69,13 +82,13 @@ impl Session {
         self.checked_fetch(request, limited).await
     }
 
-    async fn checked_fetch<F>(
+    async fn checked_fetch<R, F>(
         &self,
         request: v1::FetchRequest,
         fetch: impl FnOnce(v1::FetchRequest) -> F,
     ) -> F::Output
     where
-        F: Future<Output = Result<(v1::FetchResponse, usize), BrokerError>>,
+        F: Future<Output = Result<(R, usize), BrokerError>>,
     {
         request.authorize(self)?;
         let mut meter = self.meter(Transfer::Consume);
@@ -89,37 +102,24 @@ impl Session {
     }
 }
 
-/// Executes fetch requests.
-#[derive(Clone, Copy)]
-pub(crate) struct Fetcher<'a> {
-    pub(crate) broker: &'a Broker,
-    pub(crate) forwarding: &'a Forwarding,
-    pub(crate) origin: Origin,
-}
-
-impl Fetcher<'_> {
-    /// Executes a fetch. Returns the response and the total size of its records.
-    pub(crate) async fn fetch(
-        self,
-        mut request: v1::FetchRequest,
-    ) -> Result<(v1::FetchResponse, usize), BrokerError> {
-        if request.max_bytes == 0 {
-            request.max_bytes = max_bytes_within(MessageLimit::Unknown, &request.partitions);
-        }
-        if request.partitions.len() > limits::PARTITIONS_PER_REQUEST_MAX {
-            return serve_locally(self.broker, request).await;
-        }
-        let target = |asked: &v1::FetchPartition| {
-            Forwarding::target(self.broker, self.origin, &asked.topic, asked.partition)
-        };
-        let shares = split_by_leader(request.partitions.iter().map(target));
-        match &shares[..] {
-            [] => serve_locally(self.broker, request).await,
-            [LeaderPart { leader, .. }] => {
-                fetch_from(leader.as_ref(), self.broker, self.forwarding, request).await
-            }
-            _ => multi_leader::fetch(self, request, shares).await,
-        }
+/// Executes a fetch. Returns the response and the total size of its records.
+async fn fetch_anywhere(
+    calls: LeaderCalls<'_>,
+    mut request: v1::FetchRequest,
+) -> Result<(v1::FetchResponse, usize), BrokerError> {
+    if request.max_bytes == 0 {
+        request.max_bytes = max_bytes_within(MessageLimit::Unknown, &request.partitions);
+    }
+    if !(1..=limits::PARTITIONS_PER_REQUEST_MAX).contains(&request.partitions.len()) {
+        // The broker says what is wrong with the number.
+        return fetch_from(calls, None, request).await;
+    }
+    let parts = split_by_leader(
+        request.partitions.iter().map(|asked| calls.partition_leader(&asked.topic, asked.partition)),
+    );
+    match &parts[..] {
+        [LeaderPart { leader, .. }] => fetch_from(calls, leader.as_ref(), request).await,
+        _ => multi_leader::fetch(calls, request, parts).await,
     }
 }
 
@@ -129,67 +129,40 @@ fn max_bytes_within(limit: MessageLimit, partitions: &[v1::FetchPartition]) -> u
     u32::try_from(limit.safe_bytes().saturating_sub(rest)).unwrap_or(u32::MAX).max(1)
 }
 
-/// Fetches partitions that have the same leader. `leader` is `None` if this node is the leader. Returns the
-/// response and the total size of its records.
-pub fn fetch_from<'a>(
+/// Fetches partitions that have the same leader. If another node does not answer, each result has that error.
+fn fetch_from<'a>(
+    calls: LeaderCalls<'a>,
     leader: Option<&'a LeaderHint>,
-    broker: &'a Broker,
-    forwarding: &'a Forwarding,
     request: v1::FetchRequest,
 ) -> BoxFuture<'a, Result<(v1::FetchResponse, usize), BrokerError>> {
     Box::pin(async move {
-        match leader {
-            None => serve_locally(broker, request).await,
-            Some(leader) => forward(broker, forwarding, leader, request).await,
-        }
+        let (FetchPageResponse { results, .. }, bytes) = match leader.zip(request.partitions.first()) {
+            None => {
+                let is_batches = RecordFormat::parse(request.format)? == RecordFormat::Batches;
+                serve(
+                    calls.broker,
+                    request,
+                    if is_batches { FetchFormat::Batches } else { FetchFormat::Records },
+                )
+                .await?
+            }
+            Some((node, first)) => {
+                let call = calls.forward_fetch(node, request.clone(), false);
+                match calls
+                    .while_leading(Place::Partition(&first.topic, first.partition), leader, Effect::Read, call)
+                    .await
+                {
+                    // An invalid request fails as a whole.
+                    Err(error) if error.code != ErrorCode::InvalidRequest => {
+                        let results = request.partitions.iter().map(|asked| failed(asked, &error)).collect();
+                        return Ok((v1::FetchResponse { results }, 0));
+                    }
+                    answer => answer?,
+                }
+            }
+        };
+        Ok((v1::FetchResponse { results }, bytes))
     })
-}
-
-/// Fetches partitions from another node. On failure, the result for each partition contains the error.
-///
-/// The other node may wait for records, so no memory is reserved during the call. Records that arrive when the outbound
-/// budget has no room are dropped, and fetched again.
-async fn forward(
-    broker: &Broker,
-    forwarding: &Forwarding,
-    leader: &LeaderHint,
-    mut request: v1::FetchRequest,
-) -> Result<(v1::FetchResponse, usize), BrokerError> {
-    let (budget, max) = (broker.partitions().outbound(), limits::FORWARDED_FETCH_BYTES_MAX);
-    loop {
-        let share = budget.admit(convert::bytes_or(request.max_bytes, max).min(max)).await.bytes();
-        request.max_bytes = u32::try_from(share).unwrap_or(u32::MAX);
-        let (answer, bytes) = forward_once(forwarding, leader, &request).await?;
-        if bytes == 0 || budget.has_room() {
-            return Ok((answer, bytes));
-        }
-        request.max_wait_ms = 0;
-    }
-}
-
-async fn forward_once(
-    forwarding: &Forwarding,
-    leader: &LeaderHint,
-    request: &v1::FetchRequest,
-) -> Result<(v1::FetchResponse, usize), BrokerError> {
-    let asked = &request.partitions;
-    let wait = Duration::from_millis(u64::from(request.max_wait_ms).min(limits::FETCH_WAIT_MS_MAX));
-    let fetched = async {
-        let PooledClient { mut client, slot: _slot } = forwarding.records(leader, wait)?;
-        let call = client.fetch(forwarding.request(request.clone()));
-        await_response(leader, Effect::Read, deadline_after(wait + FORWARD_TIMEOUT), call).await
-    };
-    let answer = match fetched.await {
-        Ok(answer) if answer.results.len() == asked.len() => answer,
-        // An invalid request must fail as a whole, not per partition.
-        Err(error) if error.code == ErrorCode::InvalidRequest => return Err(error),
-        other => {
-            let error = other.err().unwrap_or_else(missing_result);
-            v1::FetchResponse { results: asked.iter().map(|asked| failed(asked, &error)).collect() }
-        }
-    };
-    let bytes = answer.results.iter().map(size_bytes).sum();
-    Ok((answer, bytes))
 }
 
 fn failed(asked: &v1::FetchPartition, error: &BrokerError) -> v1::FetchResult {
@@ -198,21 +171,13 @@ fn failed(asked: &v1::FetchPartition, error: &BrokerError) -> v1::FetchResult {
         topic: asked.topic.clone(),
         topic_id: String::new(),
         partition: asked.partition,
-        result: Some(v1::fetch_result::Result::Error(detail(error))),
-    }
-}
-
-/// Returns the size of the records in a result.
-fn size_bytes(result: &v1::FetchResult) -> usize {
-    match &result.result {
-        Some(v1::fetch_result::Result::Data(data)) => record_format::size_bytes(data),
-        _ => 0,
+        result: Some(Outcome::Error(detail(error))),
     }
 }
 
 /// Removes the records from a result, so that the client asks for `offset` again.
 fn withhold(result: &mut v1::FetchResult, offset: i64) {
-    if let Some(v1::fetch_result::Result::Data(data)) = &mut result.result {
+    if let Some(Outcome::Data(data)) = &mut result.result {
         (data.batches, data.records, data.next_offset) = (Vec::new(), Vec::new(), offset);
     }
 }
@@ -222,7 +187,7 @@ fn withhold(result: &mut v1::FetchResult, offset: i64) {
 fn trim(results: &mut [v1::FetchResult], asked: &[v1::FetchPartition], max_bytes: usize) -> usize {
     let mut bytes = 0;
     for (result, asked) in results.iter_mut().zip(asked) {
-        let size = size_bytes(result);
+        let size = result_size_bytes(result);
         if bytes > 0 && bytes + size > max_bytes {
             withhold(result, asked.offset);
         } else {
@@ -232,68 +197,28 @@ fn trim(results: &mut [v1::FetchResult], asked: &[v1::FetchPartition], max_bytes
     bytes
 }
 
-/// Reads partitions led by this node.
-async fn serve_locally(
+/// Reads partitions that this node leads.
+async fn serve(
     broker: &Broker,
     request: v1::FetchRequest,
-) -> Result<(v1::FetchResponse, usize), BrokerError> {
-    let is_encoded = request.format == ENCODED_FORMAT;
-    let format = if is_encoded { RecordFormat::Records } else { RecordFormat::parse(request.format)? };
-    let asked: Vec<_> = request.partitions.iter().map(|p| (p.topic.clone(), p.partition, p.offset)).collect();
-    let mut fetch = parse(request)?;
-    let max_bytes = format.limit(fetch.max_bytes);
-    fetch.max_bytes = max_bytes;
-    let outcomes = broker.partitions().fetch(fetch).await?;
-    let (mut stored_bytes, mut converts) = (0, false);
-    for fetched in outcomes.iter().filter_map(|outcome| outcome.result.as_ref().ok()) {
-        stored_bytes += fetched.size_bytes();
-        converts |= format.converts(fetched);
+    format: FetchFormat,
+) -> Result<(FetchPageResponse, usize), BrokerError> {
+    let asked: Vec<_> = request.partitions.iter().map(|asked| (asked.topic.clone(), asked.partition)).collect();
+    let (mut response, mut bytes) = (FetchPageResponse::default(), 0);
+    let reads = fetch_here(broker, parse(request)?, format).await?;
+    for ((topic, partition), LocalFetch { topic_id, result }) in asked.into_iter().zip(reads) {
+        response.records.push(result.as_ref().map(|fetched| fetched.encoded.clone()).unwrap_or_default());
+        bytes += result.as_ref().map_or(0, |fetched| fetched.size_bytes);
+        let result =
+            result.map_or_else(|error| Outcome::Error(detail(error)), |fetched| Outcome::Data(fetched.into()));
+        response.results.push(v1::FetchResult {
+            topic,
+            topic_id: convert::id_text(topic_id),
+            partition,
+            result: Some(result),
+        });
     }
-    let renderer = Renderer { cache: broker.partitions().batch_cache().clone(), format, is_encoded };
-    let render = move |max_bytes| render_all(&renderer, asked, outcomes, max_bytes);
-    if !converts {
-        return Ok(render(max_bytes));
-    }
-    Ok(format.convert_within(broker.partitions().outbound(), stored_bytes, max_bytes, render).await)
-}
-
-/// Converts what this node has read to the format of a request.
-struct Renderer {
-    cache: BatchCache,
-    format: RecordFormat,
-    /// Whether the request has [`ENCODED_FORMAT`]. The limits are those of single records.
-    is_encoded: bool,
-}
-
-/// `asked` contains the topic, the partition and the offset of each outcome.
-fn render_all(
-    renderer: &Renderer,
-    asked: Vec<(String, u32, i64)>,
-    outcomes: Vec<FetchOutcome>,
-    mut bytes_left: usize,
-) -> (v1::FetchResponse, usize) {
-    let mut results = Vec::with_capacity(outcomes.len());
-    let (format, mut bytes) = (renderer.format, 0);
-    for ((topic, partition, offset), mut outcome) in asked.into_iter().zip(outcomes) {
-        // Each further partition would otherwise decompress a whole batch for one record.
-        if bytes_left == 0
-            && let Ok(fetched) = &mut outcome.result
-            && format.converts(fetched)
-        {
-            fetched.batches.clear();
-            fetched.next_offset = Offset(offset);
-        }
-        let (mut result, size) = render(renderer, topic, partition, Offset(offset), outcome, bytes_left);
-        // Only the first record of the response may exceed the limit.
-        if format == RecordFormat::Records && bytes > 0 && size > bytes_left {
-            withhold(&mut result, offset);
-        } else {
-            bytes += size;
-        }
-        bytes_left = bytes_left.saturating_sub(size);
-        results.push(result);
-    }
-    (v1::FetchResponse { results }, bytes)
+    Ok((response, bytes))
 }
 
 fn parse(request: v1::FetchRequest) -> Result<Fetch, BrokerError> {
@@ -319,32 +244,4 @@ fn parse(request: v1::FetchRequest) -> Result<Fetch, BrokerError> {
         max_wait: Duration::from_millis(wait_ms),
         max_bytes,
     })
-}
-
-fn render(
-    Renderer { cache, format, is_encoded }: &Renderer,
-    topic: String,
-    partition: u32,
-    offset: Offset,
-    outcome: FetchOutcome,
-    max_bytes: usize,
-) -> (v1::FetchResult, usize) {
-    use v1::fetch_result::Result as Outcome;
-    let rendered = outcome.result.and_then(|fetched| {
-        if !*is_encoded {
-            return format.render(cache, fetched, offset, max_bytes);
-        }
-        // Small records grow, because each gets its whole offset, its time and the name of its topic.
-        let encoder = Encoder::new(&topic, partition, max_bytes.min(fetched.size_bytes() * 2));
-        record_format::decode(cache, fetched, offset, max_bytes, encoder)
-    });
-    let (result, bytes) = match rendered {
-        Ok((data, bytes)) => (Outcome::Data(data), bytes),
-        Err(error) => {
-            let error = error.with_topic(&topic).with_partition(PartitionIndex(partition));
-            (Outcome::Error(detail(error)), 0)
-        }
-    };
-    let topic_id = outcome.topic_id.map(|id| id.to_string()).unwrap_or_default();
-    (v1::FetchResult { topic, topic_id, partition, result: Some(result) }, bytes)
 }

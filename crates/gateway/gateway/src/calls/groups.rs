@@ -20,19 +20,12 @@ use futures_util::future::BoxFuture;
 use highwater_access::Resource;
 use highwater_broker::{BrokerError, LeaderHint};
 use highwater_consumer_groups::GroupName;
-use highwater_proto::v1;
-use highwater_proto::v1::group_service_client::GroupServiceClient;
-use highwater_types::limits::GROUP_CALL_TIMEOUT_MS;
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use highwater_proto::{UnaryCall, v1};
 
 use super::authorize::Authorize as _;
 use crate::Session;
-use crate::forward::{Origin, PooledClient, await_response, deadline_after};
-use crate::leader_calls::Effect;
-use crate::leader_calls::Place;
-
-type Client = GroupServiceClient<Channel>;
+use crate::forward::Origin;
+use crate::leader_calls::{Effect, Place};
 
 /// A call to a group's coordinator.
 struct GroupCall<'a, M> {
@@ -51,26 +44,24 @@ impl<'a, M> GroupCall<'a, M> {
 }
 
 impl Session {
-    /// Executes a call `here` if this node coordinates its group, and otherwise `there`. Also returns that other node.
-    async fn coordinate<M: Clone, A, Here, There>(
+    /// Executes a call `here` if this node coordinates its group. Otherwise, forwards it, and also returns that node.
+    async fn coordinate<R: UnaryCall, Here>(
         &self,
-        GroupCall { group, effect, wait, message }: GroupCall<'_, M>,
+        GroupCall { group, effect, wait, message }: GroupCall<'_, R>,
         here: impl Fn() -> Here,
-        there: impl Fn(Client, Request<M>) -> There,
-    ) -> Result<(A, Option<LeaderHint>), BrokerError>
+    ) -> Result<(R::Response, Option<LeaderHint>), BrokerError>
     where
-        Here: Future<Output = Result<A, BrokerError>>,
-        There: Future<Output = Result<Response<A>, Status>>,
+        Here: Future<Output = Result<R::Response, BrokerError>>,
     {
-        let (here, there) = (&here, &there);
+        let (here, calls) = (&here, self.leader_calls());
         let attempt = |coordinator: Option<LeaderHint>| async move {
             let answer = match &coordinator {
                 None => here().await?,
-                Some(node) => self.forward_to_coordinator(node, effect, wait, message.clone(), there).await?,
+                Some(node) => calls.ask_coordinator(node, effect, message.clone(), wait).await?,
             };
             Ok((answer, coordinator))
         };
-        self.leader_calls().call(Place::Group(group), effect, attempt).await
+        calls.call(Place::Group(group), effect, attempt).await
     }
 
     /// Creates the shards of groups if the cluster has none yet. For the calls that can create a group.
@@ -79,23 +70,6 @@ impl Session {
             self.broker.groups().ensure_shards().await?;
         }
         Ok(())
-    }
-
-    /// Forwards a call. The other node can take up to `wait` to respond, so `wait` is added to the timeout.
-    async fn forward_to_coordinator<M, A, F>(
-        &self,
-        coordinator: &LeaderHint,
-        effect: Effect,
-        wait: Duration,
-        message: M,
-        call: impl FnOnce(Client, Request<M>) -> F,
-    ) -> Result<A, BrokerError>
-    where
-        F: Future<Output = Result<Response<A>, Status>>,
-    {
-        let PooledClient { client, slot: _slot } = self.forwarding.groups(coordinator, wait)?;
-        let deadline = deadline_after(Duration::from_millis(GROUP_CALL_TIMEOUT_MS).saturating_add(wait));
-        await_response(coordinator, effect, deadline, call(client, self.forwarding.request(message))).await
     }
 
     /// Deletes a group and its offsets.
@@ -109,8 +83,7 @@ impl Session {
             let here = || async move {
                 self.broker.groups().delete(group.clone()).await.map(|()| v1::DeleteGroupResponse {})
             };
-            let there = |mut client: Client, request| async move { client.delete_group(request).await };
-            let deleted = self.coordinate(GroupCall::new(group, Effect::Once, &request), here, there).await;
+            let deleted = self.coordinate(GroupCall::new(group, Effect::Once, &request), here).await;
             Ok(deleted.inspect_err(|error| self.log_kept_group(&request.group, error))?.0)
         })
     }

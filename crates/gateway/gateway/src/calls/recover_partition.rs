@@ -4,7 +4,7 @@ use highwater_broker::{BrokerError, Recovery};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset};
 
-use super::{AdminClient, administer_at};
+use super::WITHIN;
 use crate::forward::Origin;
 use crate::leader_calls::Effect;
 use crate::{Session, convert, to};
@@ -29,9 +29,7 @@ impl Session {
             else {
                 break;
             };
-            let call =
-                |mut client: AdminClient, request| async move { client.recover_partition(request).await };
-            outcome = administer_at(&self.forwarding, &node, Effect::Once, request.clone(), call).await;
+            outcome = self.forwarding.call(&node, Effect::Once, request.clone(), WITHIN).await;
         }
         outcome
     }

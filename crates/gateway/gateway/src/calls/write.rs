@@ -20,17 +20,14 @@ use highwater_types::limits::ELECTION_PATIENCE;
 use prost::Message as _;
 use tokio::time::timeout;
 
-pub use self::append_batches::append_as_node;
 use self::token::Token;
 pub use self::topic_write::{TopicWrite, WriteOutcome};
-use crate::compute::in_place;
+use crate::compute::sized;
 use crate::{Session, to};
 
 /// Short, because a request holds its memory while it waits for the quota. The write must also end within a usual
 /// deadline of 5 s: otherwise its retry pays the quota again, and can be just as late.
 const QUOTA_WAIT_MAX: Duration = Duration::from_secs(3);
-/// Records of this size are encoded or checked within a few milliseconds.
-const SHORT_WORK_BYTES_MAX: usize = 4 << 20;
 
 /// What a client does after a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,9 +142,4 @@ pub fn is_token(text: &str) -> bool {
 
 fn is_unknown_topic(error: &BrokerError) -> bool {
     matches!(error.code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
-}
-
-/// Keeps work on many bytes from delaying other tasks. The memory for requests bounds how much of it runs at a time.
-fn sized<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
-    if bytes > SHORT_WORK_BYTES_MAX { in_place(work) } else { work() }
 }

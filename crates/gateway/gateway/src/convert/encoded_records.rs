@@ -11,11 +11,7 @@ use highwater_records::{Batch, BorrowedRecord};
 use prost::Message as _;
 use prost::encoding::encoded_len_varint;
 
-use super::record_format::{Output, timestamp_ms};
-
-/// The `format` with which a node fetches them. They arrive as the only element of `RecordData.batches`. The number is
-/// not in the API's enum, because it is of no use to a client.
-pub const ENCODED_FORMAT: i32 = 1000;
+use super::record_format::{FetchedRecords, Output, timestamp_ms};
 
 /// Field numbers and wire types, as protobuf combines them.
 const RECORDS: u8 = 1 << 3 | 2;
@@ -88,10 +84,22 @@ impl Output for Encoder {
     /// They are copies already.
     fn detach_last(&mut self, _: usize) {}
 
-    fn finish(self) -> v1::RecordData {
-        let batches = if self.out.is_empty() { Vec::new() } else { vec![self.out.into()] };
-        v1::RecordData { batches, ..Default::default() }
+    fn finish(self, fetched: &mut FetchedRecords) {
+        fetched.encoded = self.out.into();
     }
+}
+
+/// Encodes records that a leader has decoded.
+pub(crate) fn encode(topic: &str, partition: u32, records: Vec<v1::Record>) -> Bytes {
+    let records = records.into_iter().map(|record| stored(topic, partition, record)).collect();
+    v1::PollResponse { records, ..Default::default() }.encode_to_vec().into()
+}
+
+/// Adds its place to a record.
+pub fn stored(topic: &str, partition: u32, record: v1::Record) -> v1::StoredRecord {
+    let offset = record.offset();
+    let v1::Record { key, value, headers, timestamp_ms, .. } = record;
+    v1::StoredRecord { key, value, headers, timestamp_ms, offset, partition, topic: topic.to_owned() }
 }
 
 /// Returns the size of each record. Ends early at one that is cut short.
@@ -180,7 +188,7 @@ mod tests {
             let mut push = |record: &Record, room| encoder.push(&borrowed(record), &Bytes::new(), room);
             let pushed: Vec<_> = records.iter().filter_map(|record| push(record, usize::MAX)).collect();
             prop_assert_eq!(push(&records[0], pushed[0] - 1), None);
-            let encoded = encoder.finish().batches.remove(0);
+            let encoded = Bytes::from(encoder.out);
             let expected = records.into_iter().map(structured).map(|record| {
                 let (offset, topic) = (record.offset(), "orders".to_owned());
                 let v1::Record { key, value, headers, timestamp_ms, .. } = record;

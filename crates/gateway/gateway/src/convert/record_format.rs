@@ -9,10 +9,11 @@ use highwater_records::{
     Batch, BorrowedRecord, BorrowedRecords, Compression, IndexedRecords, Record, RecordsError,
     split_compacted_batches,
 };
-use highwater_types::{ErrorCode, Offset, TimestampMs, limits};
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs, limits};
 use parking_lot::Mutex;
 use prost::Message as _;
 
+use super::{known_epoch, write_epoch};
 use crate::compute::{ComputeThreads, Effort, in_place};
 
 /// Also bounds the number of large batches that are being decompressed.
@@ -42,6 +43,80 @@ pub enum RecordFormat {
     Batches,
     /// Single records, which the node decodes.
     Records,
+}
+
+/// What a leader has read from one partition. Only the field for the requested format has records.
+#[derive(Debug, Clone, Default)]
+pub struct FetchedRecords {
+    /// Whole batches.
+    pub batches: Vec<Bytes>,
+    /// Single records.
+    pub records: Vec<v1::Record>,
+    /// See [`super::encoded_records`].
+    pub encoded: Bytes,
+    /// The size of the records.
+    pub size_bytes: usize,
+    /// Where the next read continues.
+    pub next_offset: Offset,
+    /// The first offset in the log (inclusive).
+    pub log_start: Offset,
+    /// Where the log ends for a reader (exclusive).
+    pub end: Offset,
+    /// False while a new leader cannot tell yet where the log ends.
+    pub is_end_exact: bool,
+    /// The number of further offsets behind open transactions.
+    pub held_back: u64,
+    /// Of the leader.
+    pub leader_epoch: Option<LeaderEpoch>,
+}
+
+impl From<Fetched> for FetchedRecords {
+    fn from(fetched: Fetched) -> Self {
+        Self {
+            size_bytes: fetched.size_bytes(),
+            next_offset: fetched.next_offset,
+            log_start: fetched.log_start,
+            end: fetched.readable_end(),
+            is_end_exact: fetched.high_watermark_is_exact,
+            held_back: fetched.held_back(),
+            leader_epoch: Some(fetched.leader_epoch).filter(|epoch| epoch.0 >= 0),
+            batches: fetched.batches,
+            ..Self::default()
+        }
+    }
+}
+
+impl From<v1::RecordData> for FetchedRecords {
+    fn from(data: v1::RecordData) -> Self {
+        Self {
+            size_bytes: size_bytes(&data),
+            batches: data.batches,
+            records: data.records,
+            encoded: Bytes::new(),
+            next_offset: Offset(data.next_offset),
+            log_start: Offset(data.log_start_offset),
+            end: Offset(data.high_watermark),
+            is_end_exact: data.high_watermark_is_exact,
+            held_back: data.held_back,
+            leader_epoch: known_epoch(data.leader_epoch),
+        }
+    }
+}
+
+impl From<FetchedRecords> for v1::RecordData {
+    fn from(fetched: FetchedRecords) -> Self {
+        Self {
+            batches: fetched.batches,
+            records: fetched.records,
+            next_offset: fetched.next_offset.0,
+            log_start_offset: fetched.log_start.0,
+            // Clients compare their position with this field to see whether they have reached the end.
+            high_watermark: fetched.end.0,
+            high_watermark_is_exact: fetched.is_end_exact,
+            held_back: fetched.held_back,
+            leader_epoch: fetched.leader_epoch.and_then(write_epoch),
+        }
+    }
 }
 
 impl RecordFormat {
@@ -85,7 +160,7 @@ impl RecordFormat {
         CONVERTERS.run(effort, work).await.0
     }
 
-    /// Converts the records, starting at offset `from`, and returns them with their total size. In the
+    /// Converts the records, starting at offset `from`. In the
     /// single-record format, the result stops before the first record that would exceed `max_bytes`, but
     /// contains at least one record. To continue, start at the result's `next_offset`.
     pub fn render(
@@ -94,17 +169,12 @@ impl RecordFormat {
         fetched: Fetched,
         from: Offset,
         max_bytes: usize,
-    ) -> Result<(v1::RecordData, usize), BrokerError> {
+    ) -> Result<FetchedRecords, BrokerError> {
         match self {
-            Self::Batches => {
-                let fetched = if fetched.has_gaps {
-                    split_at_gaps(fetched, from, max_bytes).map_err(damaged)?
-                } else {
-                    fetched
-                };
-                let bytes = fetched.size_bytes();
-                Ok((super::batches(fetched), bytes))
+            Self::Batches if fetched.has_gaps => {
+                Ok(split_at_gaps(fetched, from, max_bytes).map_err(damaged)?.into())
             }
+            Self::Batches => Ok(fetched.into()),
             Self::Records => decode(cache, fetched, from, max_bytes, Vec::<v1::Record>::new()),
         }
     }
@@ -115,6 +185,14 @@ pub fn size_bytes(data: &v1::RecordData) -> usize {
     let batches: usize = data.batches.iter().map(Bytes::len).sum();
     let records: usize = data.records.iter().map(|record| record.encoded_len() + FIELD_OVERHEAD_BYTES).sum();
     batches + records
+}
+
+/// Like [`size_bytes`], for the result of a partition.
+pub(crate) fn result_size_bytes(result: &v1::FetchResult) -> usize {
+    match &result.result {
+        Some(v1::fetch_result::Result::Data(data)) => size_bytes(data),
+        _ => 0,
+    }
 }
 
 /// Clients of the gRPC API expect consecutive offsets within a batch. Keeps what fits into `max_bytes`, but at least one batch.
@@ -158,8 +236,8 @@ pub(crate) trait Output {
     fn copies_whole(&self, batch: &Batch, room: usize) -> bool;
     /// Keeps the last `count` records from holding their batch in memory.
     fn detach_last(&mut self, count: usize);
-    /// Returns the records, without any offsets.
-    fn finish(self) -> v1::RecordData;
+    /// Moves the records into their field.
+    fn finish(self, fetched: &mut FetchedRecords);
 }
 
 impl Output for Vec<v1::Record> {
@@ -178,8 +256,8 @@ impl Output for Vec<v1::Record> {
         self.iter_mut().rev().take(count).for_each(detach);
     }
 
-    fn finish(self) -> v1::RecordData {
-        v1::RecordData { records: self, ..Default::default() }
+    fn finish(self, fetched: &mut FetchedRecords) {
+        fetched.records = self;
     }
 }
 
@@ -190,7 +268,7 @@ pub(crate) fn decode(
     from: Offset,
     max_bytes: usize,
     mut output: impl Output,
-) -> Result<(v1::RecordData, usize), BrokerError> {
+) -> Result<FetchedRecords, BrokerError> {
     let (mut bytes, mut left_at) = (0, None);
     for batch in std::mem::take(&mut fetched.batches).into_iter().flat_map(split_compacted_batches) {
         let batch = batch.map_err(damaged)?;
@@ -222,16 +300,10 @@ pub(crate) fn decode(
             break;
         }
     }
-    let data = v1::RecordData {
-        next_offset: left_at.unwrap_or(fetched.next_offset).0,
-        high_watermark: fetched.readable_end().0,
-        held_back: fetched.held_back(),
-        log_start_offset: fetched.log_start.0,
-        high_watermark_is_exact: fetched.high_watermark_is_exact,
-        leader_epoch: super::write_epoch(fetched.leader_epoch),
-        ..output.finish()
-    };
-    Ok((data, bytes))
+    let next_offset = left_at.unwrap_or(fetched.next_offset);
+    let mut decoded = FetchedRecords { size_bytes: bytes, next_offset, ..fetched.into() };
+    output.finish(&mut decoded);
+    Ok(decoded)
 }
 
 /// Adds the records from an offset on, while `bytes` stays within `max_bytes` or is 0. Returns their number, and the
@@ -351,11 +423,10 @@ mod tests {
 
     #[test]
     fn records_below_the_requested_offset_are_left_out() {
-        let (data, _) =
-            RecordFormat::Records.render(&cache(), fetched(10, 5), Offset(12), 1 << 20).expect("whole");
+        let data = RecordFormat::Records.render(&cache(), fetched(10, 5), Offset(12), 1 << 20).expect("whole");
         let offsets: Vec<_> = data.records.iter().map(|record| record.offset).collect();
         assert_eq!(offsets, [Some(12), Some(13), Some(14)]);
-        assert_eq!(data.next_offset, 15);
+        assert_eq!(data.next_offset, Offset(15));
     }
 
     #[test]
@@ -363,18 +434,17 @@ mod tests {
         let mut from = Offset(10);
         let mut seen = Vec::new();
         while from < Offset(15) {
-            let (data, bytes) =
-                RecordFormat::Records.render(&cache(), fetched(10, 5), from, 250).expect("whole");
-            assert!(bytes <= 250, "{bytes}");
+            let data = RecordFormat::Records.render(&cache(), fetched(10, 5), from, 250).expect("whole");
+            assert!(data.size_bytes <= 250, "{}", data.size_bytes);
             seen.extend(data.records.iter().filter_map(|record| record.offset));
-            from = Offset(data.next_offset);
+            from = data.next_offset;
         }
         assert_eq!(seen, [10, 11, 12, 13, 14]);
     }
 
     #[test]
     fn a_few_records_do_not_keep_a_large_batch_in_memory() {
-        let (data, _) =
+        let data =
             RecordFormat::Records.render(&cache(), fetched(0, 1000), Offset(998), 1 << 20).expect("whole");
         assert_eq!(data.records.len(), 2);
         assert!(data.records.iter().all(|record| record.value.as_ref().is_some_and(Bytes::is_unique)));
@@ -392,7 +462,7 @@ mod tests {
     fn decoded_records_do_not_point_into_the_stored_batch() {
         let fetched = fetched(0, 1);
         let stored = fetched.batches[0].clone();
-        let (data, _) = RecordFormat::Records.render(&cache(), fetched, Offset(0), 1 << 20).expect("whole");
+        let data = RecordFormat::Records.render(&cache(), fetched, Offset(0), 1 << 20).expect("whole");
         assert!(!stored.as_ptr_range().contains(&data.records[0].value.as_ref().expect("a value").as_ptr()));
     }
 }

@@ -1,9 +1,6 @@
 //! The calls that share a node's [`Multiplexer`] if it takes them, and otherwise go by themselves.
 
-use std::time::Duration;
-
 use highwater_broker::{BrokerError, LeaderHint};
-use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
 use highwater_proto::internal::v1::forward_request::Call;
 use highwater_proto::internal::v1::forward_response::Outcome;
 use highwater_proto::internal::v1::forward_service_client::ForwardServiceClient;
@@ -11,12 +8,11 @@ use highwater_proto::internal::v1::{
     AppendBatchesRequest, AppendBatchesResponse, ReadKeyRequest, ReadKeyResponse,
 };
 use http::HeaderMap;
-use tokio::time::Instant;
 use tonic::Response;
 
 use super::connection_pool::Lane;
 use super::multiplexer::{MultiplexedCall, Multiplexer};
-use super::{Forwarding, PooledClient, await_response, missing_result};
+use super::{Forwarding, PooledClient, Within, await_response, missing_result};
 use crate::grpc_client;
 use crate::leader_calls::Effect;
 
@@ -26,42 +22,32 @@ impl Forwarding {
         &self,
         leader: &LeaderHint,
         request: AppendBatchesRequest,
-        deadline: Instant,
+        within: Within,
     ) -> Result<AppendBatchesResponse, BrokerError> {
         match self.multiplex(leader, request, Call::AppendBatches) {
-            Ok(call) => match await_outcome(leader, Effect::Once, deadline, call).await? {
+            Ok(call) => match await_outcome(leader, Effect::Once, within, call).await? {
                 Outcome::AppendBatches(response) => Ok(response),
                 _ => Err(missing_result()),
             },
-            Err(request) => {
-                let PooledClient { mut client, slot: _slot } = self.cluster(leader)?;
-                let call = Box::pin(client.append_batches(self.request(request)));
-                await_response(leader, Effect::Once, deadline, call).await
-            }
+            Err(request) => self.call(leader, Effect::Once, request, within).await,
         }
     }
 
     /// Calls `ReadKey`.
-    pub async fn read_key(
+    pub(crate) async fn read_key(
         &self,
         leader: &LeaderHint,
         request: ReadKeyRequest,
-        deadline: Instant,
+        within: Within,
     ) -> Result<ReadKeyResponse, BrokerError> {
-        let lane = Lane::of(Duration::from_millis(request.max_wait_ms.into()));
-        let sent =
-            if lane == Lane::Prompt { self.multiplex(leader, request, Call::ReadKey) } else { Err(request) };
+        let is_prompt = Lane::of(within.wait) == Lane::Prompt;
+        let sent = if is_prompt { self.multiplex(leader, request, Call::ReadKey) } else { Err(request) };
         match sent {
-            Ok(call) => match await_outcome(leader, Effect::Read, deadline, call).await? {
+            Ok(call) => match await_outcome(leader, Effect::Read, within, call).await? {
                 Outcome::ReadKey(response) => Ok(response),
                 _ => Err(missing_result()),
             },
-            Err(request) => {
-                let (channel, _slot) = self.shared.pool.metered(&leader.address, lane)?;
-                let mut client = grpc_client!(ClusterServiceClient, channel);
-                await_response(leader, Effect::Read, deadline, Box::pin(client.read_key(self.request(request))))
-                    .await
-            }
+            Err(request) => self.read(leader, request, within).await,
         }
     }
 
@@ -90,8 +76,8 @@ impl Forwarding {
 async fn await_outcome(
     leader: &LeaderHint,
     effect: Effect,
-    deadline: Instant,
+    within: Within,
     call: MultiplexedCall,
 ) -> Result<Outcome, BrokerError> {
-    await_response(leader, effect, deadline, async { call.outcome().await.map(Response::new) }).await
+    await_response(leader, effect, within.deadline(), async { call.outcome().await.map(Response::new) }).await
 }

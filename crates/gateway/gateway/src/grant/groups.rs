@@ -12,11 +12,9 @@ use highwater_consumer_groups::classic::{
     ClassicHeartbeat, ClassicJoin, ClassicLeave, ClassicSync, JoinedGeneration, SyncedGeneration,
 };
 use highwater_consumer_groups::{Epoch, GroupName, JoinRequest, LeaveRequest, MemberAnswer, MemberId};
-use highwater_proto::v1;
 use highwater_types::{ConfigOverrides, NodeId, Offset, TopicId};
 
 use super::Outcome;
-use crate::convert::broker_error::from_detail;
 use crate::convert::check_partition_count;
 use crate::denials::Denials;
 use crate::{Grant, to};
@@ -116,18 +114,8 @@ impl Grant<'_, to::SetOffsets> {
                 return Ok(denials.merge(Vec::new()));
             }
             check_partition_count(starts.len().max(1))?;
-            let resets = starts.iter().map(|(PartitionRef { topic, index }, start)| v1::OffsetReset {
-                topic: topic.name.clone(),
-                topic_id: String::new(),
-                partition: index.0,
-                offset: start.0,
-            });
-            let resets: Vec<_> = resets.collect();
-            let beyond = self.session.beyond_the_end(&resets).await.into_iter();
-            let beyond = Denials::remove(
-                &mut starts,
-                beyond.map(|(position, error)| (position, from_detail(error))).collect(),
-            );
+            let beyond = self.session.beyond_the_end(&starts).await;
+            let beyond = Denials::remove(&mut starts, beyond.into_iter().collect());
             let reset = self.groups_with_shards(&group).await?.reset_share_offsets(group, starts).await?;
             Ok(denials.merge(beyond.merge(reset)))
         })

@@ -98,7 +98,7 @@ impl Grant<'_, to::DescribeTransaction> {
 
     /// Returns the latest transaction, and its visible partitions in order.
     pub async fn describe(&self) -> Result<(Transaction, Vec<(String, PartitionIndex)>), BrokerError> {
-        let (calls, mut patience) = (self.session.leader_calls(), self.session.leader_calls().patience());
+        let (calls, mut patience) = (self.session.leader_calls(), self.session.patience());
         let mut transaction = loop {
             match self.ask(Describe, None).await {
                 Err(error) if calls.may_ask_coordinators_again(error.code) && patience.pause().await => {}

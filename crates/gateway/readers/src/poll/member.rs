@@ -15,6 +15,7 @@ use super::token::Token;
 use crate::ReadSession;
 use crate::read::{epoch_or_0, may_pass};
 use highwater_gateway::convert::broker_error::from_detail;
+use highwater_gateway::convert::known_epoch;
 use highwater_gateway::forward::missing_result;
 use highwater_gateway::to;
 
@@ -237,7 +238,7 @@ impl<'a> Member<'a> {
             None => Ok(found
                 .offset
                 .filter(|offset| *offset >= 0)
-                .map(|offset| (offset, epoch_or_0(found.leader_epoch)))),
+                .map(|offset| (offset, epoch_or_0(known_epoch(found.leader_epoch))))),
             Some(error) => Err(from_detail(error.with_topic(found.topic).with_partition(found.partition))),
         };
         Ok(offsets.into_iter().map(convert).collect())

@@ -50,7 +50,7 @@ impl<'a> OwnedPartitions<'a> {
         let mut reader = PageReader::new(session.clone(), self.next.topics.clone(), self.next.record_bytes);
         (reader.is_encoded, reader.bytes_wanted) = (true, bytes_wanted);
         reader.on_loss = OnLoss::FailPartition;
-        let mut backoff = session.read_backoff();
+        let mut backoff = session.leader_calls().backoff();
         loop {
             let errors = self.find_positions().await?;
             let left = waits_until.saturating_duration_since(Instant::now());

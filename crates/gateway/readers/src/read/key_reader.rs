@@ -5,10 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
-use highwater_broker::{Broker, BrokerError, KeyQuery, LeaderHint};
+use highwater_broker::{BrokerError, KeyQuery};
 use highwater_proto::internal::v1::{ReadKeyRequest, ReadKeyResponse};
 use highwater_proto::v1;
-use highwater_types::PartitionIndex;
 use tokio::time::Instant;
 
 use super::lost_records::epoch_or_0;
@@ -16,16 +15,14 @@ use super::page::Offer;
 use super::page_reader::{FETCH_BYTES_MAX, SEARCH_TIME};
 use super::{PAGE_RECORDS_MAX, Page, PageOptions, Position, Topic, wait_time};
 use crate::ReadSession;
-use highwater_gateway::convert::record_format::{size_bytes, structured};
-use highwater_gateway::forward::{deadline_after, missing_result};
+use highwater_gateway::convert::encoded_records::stored;
+use highwater_gateway::leader_calls::KeyRead;
 use highwater_gateway::{convert, to};
 
 /// The position of a reader that begins wherever the log does. It saves asking the leader for that offset.
 pub(super) const AT_LOG_START: i64 = -1;
 /// A cursor holds its key, and must fit into the head of an HTTP request.
 const KEY_BYTES_MAX: usize = 16 << 10;
-/// What a leader may take beyond the wait, without an index or with a slow bucket.
-const SEARCH_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The records of a keyed topic that a reader wants.
 #[derive(Debug, Clone)]
@@ -41,7 +38,11 @@ impl ReadSession {
     pub fn read_key(&self, request: ReadKeyRequest) -> BoxFuture<'_, Result<ReadKeyResponse, BrokerError>> {
         Box::pin(async move {
             self.rights().require(to::Consume, &request.topic)?;
-            read_here(&self.broker, request).await
+            let partition = convert::partition_ref(request.topic, &request.topic_id, request.partition)?;
+            let filter = KeyFilter { key: request.key, only_latest: request.only_latest };
+            let query = filter.query(request.offset, request.knows_value, request.max_records)?;
+            let read = self.leader_calls().read_key(&partition, query, wait_time(request.max_wait_ms)?).await?;
+            Ok(ReadKeyResponse { data: Some(read.fetched.into()), examined_bytes: read.examined_bytes as u64 })
         })
     }
 }
@@ -54,6 +55,17 @@ impl KeyFilter {
                 "the key has {bytes} bytes, but only keys of up to {KEY_BYTES_MAX} can be read by themselves"
             ))),
         }
+    }
+
+    fn query(&self, from: Option<i64>, knows_value: bool, records_max: u32) -> Result<KeyQuery, BrokerError> {
+        Ok(KeyQuery {
+            key: self.key.clone(),
+            from: from.map(convert::offset).transpose()?,
+            only_latest: self.only_latest,
+            knows_value,
+            records_max: records_max.clamp(1, PAGE_RECORDS_MAX) as usize,
+            bytes_max: FETCH_BYTES_MAX,
+        })
     }
 
     /// Returns the page at a position, and moves the position behind it. Cancel-safe.
@@ -69,36 +81,27 @@ impl KeyFilter {
         session.rights().require(to::Consume, &topic.name)?;
         let mut meter = session.meter(Transfer::Consume);
         meter.ready().await;
-        let request = ReadKeyRequest {
-            topic: topic.name.clone(),
-            topic_id: topic.id.clone(),
-            partition: at.partition,
-            key: self.key.clone(),
-            offset: Some(at.offset).filter(|offset| *offset != AT_LOG_START),
-            only_latest: self.only_latest,
+        let query = self.query(
+            Some(at.offset).filter(|offset| *offset != AT_LOG_START),
             knows_value,
-            max_records: options.records_max,
-            max_wait_ms: wait.as_micros().div_ceil(1000).try_into().unwrap_or(u32::MAX),
-        };
-        let leader = session.leader_to_read(topic, at.partition);
-        let call = Box::pin(read_at(session, leader.as_ref(), request));
-        let read = session.while_leading(leader.as_ref(), topic, at.partition, call).await;
+            options.records_max,
+        )?;
+        let read = session.leader_calls().read_key(&topic.partition(at.partition)?, query, wait).await;
         let reliance = at.reliance();
-        if reliance.is_in_doubt(read.as_ref().map(|read| read.data.as_ref()?.leader_epoch)) {
+        if reliance.is_in_doubt(read.as_ref().map(|read| read.fetched.leader_epoch)) {
             session.require_logs(topic, vec![reliance]).await?;
         }
-        let ReadKeyResponse { data, examined_bytes } =
+        let KeyRead { fetched: data, examined_bytes } =
             read.map_err(|error| session.read_error(topic, at.partition, error))?;
-        let data = data.ok_or_else(missing_result)?;
-        meter.count(usize::try_from(examined_bytes).unwrap_or(usize::MAX));
+        meter.count(examined_bytes);
         // The client might have lost access while the leader was waiting for records.
         session.rights().require(to::Consume, &topic.name)?;
 
-        let mut page = Page { _memory: Some(session.outbound().count(size_bytes(&data))), ..Page::default() };
+        let mut page = Page { _memory: Some(session.outbound().count(data.size_bytes)), ..Page::default() };
         let left_at = fill(&mut page, &topic.name, at.partition, data.records, options).await;
-        let next = left_at.unwrap_or(data.next_offset);
+        let next = left_at.unwrap_or(data.next_offset.0);
         page.has_advanced = page.scanned > 0 || page.errors.is_empty();
-        page.remaining = data.high_watermark.abs_diff(next);
+        page.remaining = data.end.0.abs_diff(next);
         (page.held_back, page.is_at_end) = (data.held_back, page.remaining == 0);
         at.offset = next;
         at.leader_epoch = epoch_or_0(data.leader_epoch);
@@ -124,12 +127,7 @@ async fn fill(
         let offset = record.offset();
         let Some(matches) = verdicts.next().filter(|_| !page.is_full) else { return Some(offset) };
         if matches {
-            let v1::Record { key, value, headers, timestamp_ms, .. } = record;
-            let topic = topic.to_owned();
-            match page.offer(
-                v1::StoredRecord { key, value, headers, timestamp_ms, offset, partition, topic },
-                options,
-            ) {
+            match page.offer(stored(topic, partition, record), options) {
                 Offer::Taken => {}
                 Offer::NoRoom => return Some(offset),
                 Offer::TooLarge(error) => {
@@ -141,39 +139,4 @@ async fn fill(
         page.scanned += 1;
     }
     None
-}
-
-async fn read_at(
-    session: &ReadSession,
-    leader: Option<&LeaderHint>,
-    request: ReadKeyRequest,
-) -> Result<ReadKeyResponse, BrokerError> {
-    let Some(leader) = leader else { return read_here(&session.broker, request).await };
-    let wait = Duration::from_millis(request.max_wait_ms.into());
-    session.forwarding.read_key(leader, request, deadline_after(wait + SEARCH_TIME_MAX)).await
-}
-
-async fn read_here(broker: &Broker, request: ReadKeyRequest) -> Result<ReadKeyResponse, BrokerError> {
-    let topic = convert::topic_ref(request.topic, &request.topic_id)?;
-    let query = KeyQuery {
-        key: request.key,
-        from: request.offset.map(convert::offset).transpose()?,
-        only_latest: request.only_latest,
-        knows_value: request.knows_value,
-        records_max: request.max_records.clamp(1, PAGE_RECORDS_MAX) as usize,
-        bytes_max: FETCH_BYTES_MAX,
-    };
-    let (partition, wait) = (PartitionIndex(request.partition), wait_time(request.max_wait_ms)?);
-    let read = broker.partitions().read_key(&topic, partition, query, wait).await?;
-    let data = v1::RecordData {
-        records: read.records.into_iter().map(structured).collect(),
-        next_offset: read.next_offset.0,
-        high_watermark: read.end.0,
-        high_watermark_is_exact: true,
-        held_back: read.held_back,
-        log_start_offset: read.log_start.0,
-        leader_epoch: convert::write_epoch(read.leader_epoch),
-        ..Default::default()
-    };
-    Ok(ReadKeyResponse { data: Some(data), examined_bytes: read.examined_bytes as u64 })
 }

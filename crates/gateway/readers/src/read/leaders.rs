@@ -3,25 +3,18 @@
 //! The callers have checked the right to read the topics.
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_broker::{BrokerError, LeaderHint, StartAt};
+use highwater_broker::{BrokerError, FoundOffset, LeaderHint, OffsetLookup, StartAt};
 use highwater_consumer_groups::TopicPartitions;
-use highwater_proto::v1;
-use highwater_proto::v1::offset_result::Result as Lookup;
+use highwater_gateway::convert;
 use highwater_types::{ErrorCode, PartitionIndex, TopicId, limits};
 use tokio::time::timeout;
 
 use super::Topic;
 use crate::ReadSession;
 use crate::start_offset::{QUERIES_PER_PARTITION_MAX, queries};
-use highwater_gateway::calls::list_offsets::list_offsets;
-use highwater_gateway::convert;
-use highwater_gateway::convert::broker_error::from_detail;
-use highwater_gateway::forward::missing_result;
-use highwater_gateway::leader_calls::Effect;
-use highwater_gateway::leader_calls::Place;
 
 /// The answers to the queries for one partition.
-type Bounds = Result<Vec<v1::OffsetResult>, BrokerError>;
+type Bounds = Result<Vec<FoundOffset>, BrokerError>;
 
 impl ReadSession {
     /// Finds a topic. Another node may have created or extended it a moment ago, so this node first refreshes its
@@ -55,8 +48,8 @@ impl ReadSession {
     }
 
     /// Takes the same number of queries for each partition, from 1 to [`QUERIES_PER_PARTITION_MAX`].
-    pub(super) async fn look_up(&self, topic: &Topic, queries: &[Vec<v1::OffsetQuery>]) -> Vec<Bounds> {
-        let partitions: Vec<u32> = queries.iter().map(|of_partition| of_partition[0].partition).collect();
+    pub(super) async fn look_up(&self, topic: &Topic, queries: &[Vec<OffsetLookup>]) -> Vec<Bounds> {
+        let partitions: Vec<u32> = queries.iter().map(|of_partition| of_partition[0].partition.0).collect();
         let chunks = queries.chunks(limits::PARTITIONS_PER_REQUEST_MAX / QUERIES_PER_PARTITION_MAX);
         let answers =
             join_all(chunks.map(|chunk| self.look_up_at_once(topic, chunk.concat(), chunk.len()))).await;
@@ -69,18 +62,17 @@ impl ReadSession {
     fn look_up_at_once<'a>(
         &'a self,
         topic: &'a Topic,
-        queries: Vec<v1::OffsetQuery>,
+        queries: Vec<OffsetLookup>,
         partitions: usize,
     ) -> BoxFuture<'a, Vec<Bounds>> {
-        let request = v1::ListOffsetsRequest { topic: topic.name.clone(), topic_id: topic.id.clone(), queries };
-        let asked = request.queries.len();
-        let call = list_offsets(&self.broker, &self.forwarding, self.origin(), request);
         Box::pin(async move {
-            match call.await {
-                Ok(listed) if listed.results.len() == asked => {
-                    listed.results.chunks(asked / partitions).map(without_error).collect()
-                }
-                other => vec![Err(other.err().unwrap_or_else(missing_result)); partitions],
+            let listed = async { self.leader_calls().list_offsets(&topic.to_ref()?, &queries).await };
+            match listed.await {
+                Ok(found) => found
+                    .chunks(queries.len() / partitions)
+                    .map(|each| each.iter().cloned().collect())
+                    .collect(),
+                Err(error) => vec![Err(error); partitions],
             }
         })
     }
@@ -88,19 +80,6 @@ impl ReadSession {
     /// Returns `None` for this node, and if no leader is known.
     pub(super) fn leader_to_read(&self, topic: &Topic, partition: u32) -> Option<LeaderHint> {
         self.leader_calls().partition_leader(&topic.name, partition)
-    }
-
-    /// Waits for a read as long as its node is reachable and leads the partition.
-    pub(super) async fn while_leading<T>(
-        &self,
-        leader: Option<&LeaderHint>,
-        topic: &Topic,
-        partition: u32,
-        call: BoxFuture<'_, Result<T, BrokerError>>,
-    ) -> Result<T, BrokerError> {
-        self.leader_calls()
-            .while_leading(Place::Partition(&topic.name, partition), leader, Effect::Read, call)
-            .await
     }
 
     /// Names the partition in an error. If only its leader does not know it, one of the two nodes will catch up.
@@ -114,12 +93,4 @@ impl ReadSession {
         }
         error.with_topic(&topic.name).with_partition(PartitionIndex(partition))
     }
-}
-
-fn without_error(results: &[v1::OffsetResult]) -> Bounds {
-    let check = |result: &v1::OffsetResult| match &result.result {
-        Some(Lookup::Error(error)) => Err(from_detail(error.clone())),
-        _ => Ok(result.clone()),
-    };
-    results.iter().map(check).collect()
 }

@@ -14,11 +14,9 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::BoxFuture;
-use highwater_broker::BrokerError;
+use highwater_broker::{BrokerError, FoundOffset, OffsetLookup, OffsetQuery};
 use highwater_proto::v1;
-use highwater_proto::v1::offset_query::Query;
-use highwater_proto::v1::offset_result::Result as Lookup;
-use highwater_types::{ErrorCode, PartitionIndex};
+use highwater_types::{ErrorCode, LeaderEpoch, PartitionIndex};
 
 use super::Topic;
 use super::cursor::Cursor;
@@ -43,10 +41,10 @@ pub(super) type Unchecked = BTreeMap<u32, BrokerError>;
 
 impl Reliance {
     /// Returns whether a leader's answer calls for a check, given its epoch or its error.
-    pub(crate) fn is_in_doubt(self, answer: Result<Option<u64>, &BrokerError>) -> bool {
+    pub(crate) fn is_in_doubt(self, answer: Result<Option<LeaderEpoch>, &BrokerError>) -> bool {
         self.can_be_checked()
             && match answer {
-                Ok(epoch) => epoch.is_some_and(|epoch| epoch != u64::from(self.leader_epoch)),
+                Ok(epoch) => epoch.is_some() && epoch_or_0(epoch) != self.leader_epoch,
                 Err(error) => error.code == ErrorCode::OffsetOutOfRange,
             }
     }
@@ -105,15 +103,12 @@ impl ReadSession {
         reliances: &[Reliance],
     ) -> Vec<Result<Option<i64>, BrokerError>> {
         let query = |at: &Reliance| {
-            let query = Some(Query::EndOfEpoch(at.leader_epoch.into()));
-            vec![v1::OffsetQuery { partition: at.partition, query }]
+            let epoch = LeaderEpoch(at.leader_epoch.try_into().unwrap_or(i32::MAX));
+            vec![OffsetLookup::new(PartitionIndex(at.partition), OffsetQuery::EndOfEpoch(epoch))]
         };
         let queries: Vec<_> = reliances.iter().map(query).collect();
-        let end = |results: Vec<v1::OffsetResult>| match results.first().and_then(|it| it.result.as_ref()) {
-            Some(Lookup::Found(found)) => Ok(found.offset),
-            _ => Err(missing_result()),
-        };
-        self.look_up(topic, &queries).await.into_iter().map(|answer| answer.and_then(end)).collect()
+        let end = |found: Vec<FoundOffset>| found[0].offset.map(|end| end.0);
+        self.look_up(topic, &queries).await.into_iter().map(|answer| answer.map(end)).collect()
     }
 
     /// Like [`ReadSession::check_logs`], but also fails if a log cannot be checked.
@@ -198,8 +193,8 @@ impl ReadSession {
 }
 
 /// Converts a leader's epoch to that of a position.
-pub(crate) fn epoch_or_0(epoch: Option<u64>) -> u32 {
-    epoch.and_then(|epoch| epoch.try_into().ok()).unwrap_or(0)
+pub(crate) fn epoch_or_0(epoch: Option<LeaderEpoch>) -> u32 {
+    epoch.and_then(|epoch| epoch.0.try_into().ok()).unwrap_or(0)
 }
 
 fn of_other_history(topic: &Topic) -> BrokerError {

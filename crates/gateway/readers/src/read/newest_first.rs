@@ -9,12 +9,11 @@ mod window;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use highwater_access::Transfer;
 use highwater_broker::{BrokerError, OutboundBytes, StartAt};
-use highwater_proto::v1;
-use highwater_proto::v1::offset_result::Result as Lookup;
 use highwater_types::{ErrorCode, Gather as _, Offset, TimestampMs};
 use prost::Message as _;
 use tokio::time::Instant;
@@ -23,13 +22,14 @@ use self::merge::{Merge, Place};
 use self::window::Window;
 use super::cursor::{BackwardCursor, from_steps, to_steps};
 use super::lost_records::{Reliance, epoch_or_0};
-use super::page_reader::{SEARCH_TIME, outcome};
+use super::page_reader::SEARCH_TIME;
 use super::topic_reader::{check_size, find_again};
 use super::{Page, PageOptions, Topic, TopicReader};
 use crate::ReadSession;
 use crate::start_offset::place;
-use highwater_gateway::calls::fetch::fetch_from;
+use highwater_gateway::convert::record_format::FetchedRecords;
 use highwater_gateway::forward::missing_result;
+use highwater_gateway::leader_calls::{FetchFormat, PartitionFetch};
 use highwater_gateway::to;
 
 /// Hides the time of a round trip to a leader. Each of the fetches can take a megabyte.
@@ -52,7 +52,7 @@ type Epochs = BTreeMap<u32, u32>;
 struct Fetched {
     lane: usize,
     offsets: Range<Offset>,
-    data: Result<v1::RecordData, BrokerError>,
+    data: Result<FetchedRecords, BrokerError>,
     memory: OutboundBytes,
 }
 
@@ -152,13 +152,12 @@ impl NewestFirstReader {
         let all = self.session.look_up_bounds(&self.topic, &partitions, StartAt::Earliest).await;
         let (mut logs, mut in_doubt) = (Vec::new(), Vec::new());
         for (lane, bounds) in all.into_iter().enumerate() {
-            let found =
-                bounds.and_then(|bounds| match bounds.get(1).and_then(|latest| latest.result.as_ref()) {
-                    Some(Lookup::Found(latest)) => Ok((place(None, StartAt::Earliest, &bounds)?, *latest)),
-                    _ => Err(missing_result()),
-                });
+            let found = bounds.and_then(|bounds| {
+                let first = place(None, StartAt::Earliest, &bounds)?;
+                Ok((first, bounds[1].ends.ok_or_else(missing_result)?, bounds[1].leader_epoch))
+            });
             let at = self.reliance(&self.places[lane]);
-            if at.is_in_doubt(found.as_ref().map(|(_, latest)| latest.leader_epoch)) {
+            if at.is_in_doubt(found.as_ref().map(|(_, _, epoch)| *epoch)) {
                 in_doubt.push(at);
             }
             logs.push(found);
@@ -167,11 +166,10 @@ impl NewestFirstReader {
         let mut leader_epochs = Epochs::new();
         for (lane, found) in logs.into_iter().enumerate() {
             match unchecked.remove(&partitions[lane]).map_or(found, Err) {
-                Ok((first, latest)) => {
-                    let ends = latest.log_ends();
+                Ok((first, ends, epoch)) => {
                     merge.limit(lane, first.offset..ends.readable_records_end());
                     page.held_back = page.held_back.saturating_add(ends.held_back());
-                    leader_epochs.insert(partitions[lane], epoch_or_0(latest.leader_epoch));
+                    leader_epochs.insert(partitions[lane], epoch_or_0(epoch));
                 }
                 Err(error) => {
                     merge.leave_out(lane);
@@ -228,23 +226,17 @@ impl NewestFirstReader {
         let Self { session, topic, places, .. } = self;
         let partition = places[lane].partition;
         let offsets = window.last_of(merge.unread(lane));
-        let max_bytes = window.fetch_bytes();
-        let wanted = v1::FetchPartition {
-            topic: topic.name.clone(),
-            topic_id: topic.id.clone(),
-            partition,
-            offset: offsets.start.0,
-            max_bytes,
+        let bytes_max = window.fetch_bytes() as usize;
+        let fetch = PartitionFetch {
+            offset: offsets.start,
+            wait: Duration::ZERO,
+            bytes_max,
+            format: FetchFormat::Records,
         };
-        let format = v1::RecordFormat::Records.into();
-        let request = v1::FetchRequest { partitions: vec![wanted], max_bytes, format, ..Default::default() };
         Box::pin(async move {
-            let leader = session.leader_to_read(topic, partition);
-            let call = fetch_from(leader.as_ref(), &session.broker, &session.forwarding, request);
-            let fetched = session.while_leading(leader.as_ref(), topic, partition, call).await;
-            let memory = session.outbound().count(fetched.as_ref().map_or(0, |(_, bytes)| *bytes));
-            let data = fetched
-                .and_then(|(mut response, _)| outcome(response.results.pop().ok_or_else(missing_result)?));
+            let data =
+                async { session.leader_calls().fetch_once(&topic.partition(partition)?, fetch).await }.await;
+            let memory = session.outbound().count(data.as_ref().map_or(0, |fetched| fetched.size_bytes));
             Fetched { lane, offsets, data, memory }
         })
     }
@@ -261,11 +253,11 @@ impl NewestFirstReader {
             || BrokerError::new(ErrorCode::Unavailable, "the ends of the log have just moved: try again");
         let data =
             data.map_err(|error| if error.code == ErrorCode::OffsetOutOfRange { moved() } else { error })?;
-        if data.next_offset <= start.0 {
+        if data.next_offset <= start {
             return Err(moved());
         }
-        if Offset(data.next_offset) < end {
-            window.note_too_wide(data.next_offset.abs_diff(start.0), memory.bytes());
+        if data.next_offset < end {
+            window.note_too_wide(data.next_offset.0.abs_diff(start.0), memory.bytes());
             return Ok(false);
         }
         let mut records = data.records;

@@ -14,20 +14,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all, select_all};
 use highwater_access::Transfer;
-use highwater_broker::{BrokerError, LeaderHint, OutboundBytes};
+use highwater_broker::{BrokerError, LeaderHint, OutboundBytes, PartitionRef, TopicRef};
 use highwater_proto::v1;
-use highwater_proto::v1::fetch_result::Result as Fetched;
-use highwater_types::ErrorCode;
+use highwater_types::{ErrorCode, PartitionIndex};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::lost_records::{Reliance, epoch_or_0};
 use super::page::{Offer, Page, PageOptions, Survey, too_large};
 use crate::ReadSession;
-use highwater_gateway::calls::fetch::fetch_from;
-use highwater_gateway::convert::broker_error::from_detail;
-use highwater_gateway::convert::encoded_records::{self, ENCODED_FORMAT};
-use highwater_gateway::convert::record_format::detach;
+use highwater_gateway::convert::record_format::{FetchedRecords, detach};
+use highwater_gateway::convert::{self, encoded_records};
 use highwater_gateway::forward::{LeaderPart, missing_result};
+use highwater_gateway::leader_calls::FetchFormat;
 use highwater_gateway::to;
 
 /// A search reports its progress this often. The client stops it by not asking again.
@@ -52,7 +50,7 @@ pub(crate) struct PageReader {
     pub(crate) positions: Vec<Position>,
     /// Average size of the latest records, or 0.
     pub(crate) record_bytes: u32,
-    /// Whether pages have `encoded` instead of `records`. Every leader must know the format, and no judge applies.
+    /// Whether pages have `encoded` instead of `records`. No judge applies then.
     pub(crate) is_encoded: bool,
     /// The size at which pages end, if it is below the client's limit. A larger record gets a page of its own.
     pub(crate) bytes_wanted: Option<usize>,
@@ -110,7 +108,7 @@ enum State {
 /// The outcome of a fetch from one leader.
 struct Answer {
     /// Each with the index of its position.
-    results: Vec<(usize, Result<v1::RecordData, BrokerError>)>,
+    results: Vec<(usize, Result<FetchedRecords, BrokerError>)>,
     memory: OutboundBytes,
 }
 
@@ -124,6 +122,16 @@ struct Draft<'a> {
     deadline: Instant,
     leaders_at_once: usize,
     fetch_bytes_min: usize,
+}
+
+impl Topic {
+    pub(super) fn to_ref(&self) -> Result<TopicRef, BrokerError> {
+        convert::topic_ref(self.name.clone(), &self.id)
+    }
+
+    pub(super) fn partition(&self, index: u32) -> Result<PartitionRef, BrokerError> {
+        Ok(PartitionRef { topic: self.to_ref()?, index: PartitionIndex(index) })
+    }
 }
 
 impl Position {
@@ -274,32 +282,22 @@ impl PageReader {
         let (LeaderPart { leader, indexes }, session) = (part, &self.session);
         let wanted = |index: &usize| {
             let Position { topic, partition, offset, .. } = self.positions[*index];
-            let Topic { name, id } = self.topics[topic].clone();
-            v1::FetchPartition { topic: name, topic_id: id, partition, offset, ..Default::default() }
+            Ok((self.topics[topic].partition(partition)?, convert::offset(offset)?))
         };
-        let request = v1::FetchRequest {
-            partitions: indexes.iter().map(wanted).collect(),
-            max_wait_ms: wait.as_micros().div_ceil(1000).try_into().unwrap_or(u32::MAX),
-            max_bytes: bytes.max(1).try_into().unwrap_or(u32::MAX),
-            format: if self.is_encoded { ENCODED_FORMAT } else { v1::RecordFormat::Records.into() },
-            // The page applies the client's limit. A leader would measure a `FetchResponse`, and refuse what fits here.
-            max_message_bytes: 0,
-            ..Default::default()
-        };
-        let first = &self.positions[indexes[0]];
+        let wanted: Result<Vec<_>, BrokerError> = indexes.iter().map(wanted).collect();
+        let format = if self.is_encoded { FetchFormat::Page } else { FetchFormat::Records };
         Box::pin(async move {
-            let call = fetch_from(leader.as_ref(), &session.broker, &session.forwarding, request);
-            let call = session.while_leading(leader.as_ref(), &self.topics[first.topic], first.partition, call);
+            let call = async {
+                session.leader_calls().fetch_from(leader.as_ref(), wanted?, wait, bytes, format).await
+            };
             let fetched = match limit {
                 Some(limit) => timeout(limit, call).await.unwrap_or_else(|_| {
                     Err(BrokerError::new(ErrorCode::Unavailable, "the leader did not read the records in time"))
                 }),
                 None => call.await,
             };
-            let (results, bytes): (Vec<_>, usize) = match fetched {
-                Ok((response, bytes)) => (response.results.into_iter().map(outcome).collect(), bytes),
-                Err(error) => (vec![Err(error); indexes.len()], 0),
-            };
+            let results = fetched.unwrap_or_else(|error| vec![Err(error); indexes.len()]);
+            let bytes = results.iter().flatten().map(|fetched| fetched.size_bytes).sum();
             assert_eq!(results.len(), indexes.len(), "a fetch has a result for each partition");
             Answer {
                 results: indexes.into_iter().zip(results).collect(),
@@ -347,7 +345,7 @@ impl PageReader {
 
     fn has_news(&self, answer: &Answer) -> bool {
         answer.results.iter().any(|(index, result)| match result {
-            Ok(data) => data.next_offset > self.positions[*index].offset,
+            Ok(data) => data.next_offset.0 > self.positions[*index].offset,
             Err(_) => true,
         })
     }
@@ -360,7 +358,7 @@ impl PageReader {
         for (index, result) in answer.results {
             let at = &mut self.positions[index];
             let (topic, before) = (&self.topics[at.topic], at.offset);
-            let knows_end = result.as_ref().is_ok_and(|data| data.high_watermark_is_exact);
+            let knows_end = result.as_ref().is_ok_and(|data| data.is_end_exact);
             match result {
                 Ok(data) => {
                     records += data.records.len();
@@ -433,8 +431,7 @@ impl<'a> Draft<'a> {
     /// Adds an eighth, because a few records too many cost less than another fetch.
     fn missing_bytes(&self, record_bytes: u32) -> usize {
         let records = (self.options.records_max as usize).saturating_sub(self.page.count);
-        let bytes =
-            records.saturating_mul(highwater_gateway::convert::bytes_or(record_bytes, RECORD_BYTES_DEFAULT));
+        let bytes = records.saturating_mul(convert::bytes_or(record_bytes, RECORD_BYTES_DEFAULT));
         let room = self.page.room(self.options);
         bytes.saturating_add(bytes / 8).min(room).clamp(self.fetch_bytes_min, FETCH_BYTES_MAX)
     }
@@ -452,15 +449,16 @@ impl<'a> Draft<'a> {
         }
     }
 
-    async fn add(&mut self, topic: &str, at: &mut Position, mut data: v1::RecordData) {
+    async fn add(&mut self, topic: &str, at: &mut Position, data: FetchedRecords) {
         at.state = State::MayHaveRecords;
-        let left_at = match data.batches.pop() {
-            Some(encoded) => self.add_encoded(at, encoded),
-            None => self.add_records(topic, at, data.records).await,
+        let left_at = if data.encoded.is_empty() {
+            self.add_records(topic, at, data.records).await
+        } else {
+            self.add_encoded(at, data.encoded)
         };
-        at.offset = at.offset.max(left_at.unwrap_or(data.next_offset));
+        at.offset = at.offset.max(left_at.unwrap_or(data.next_offset.0));
         at.leader_epoch = epoch_or_0(data.leader_epoch);
-        at.remaining = data.high_watermark.saturating_sub(at.offset).try_into().unwrap_or(0);
+        at.remaining = data.end.0.saturating_sub(at.offset).try_into().unwrap_or(0);
         at.held_back = data.held_back;
         if at.remaining == 0 && at.state == State::MayHaveRecords {
             at.state = State::AtEnd;
@@ -503,10 +501,7 @@ impl<'a> Draft<'a> {
                 if options.judge.is_some() {
                     detach(&mut record);
                 }
-                let v1::Record { key, value, headers, timestamp_ms, .. } = record;
-                let (topic, partition) = (topic.to_owned(), at.partition);
-                let record = v1::StoredRecord { key, value, headers, timestamp_ms, offset, partition, topic };
-                match self.page.offer(record, options) {
+                match self.page.offer(encoded_records::stored(topic, at.partition, record), options) {
                     Offer::Taken => at.first_in_page = at.first_in_page.or(Some(offset)),
                     Offer::NoRoom => return Some(offset),
                     Offer::TooLarge(error) => {
@@ -518,12 +513,5 @@ impl<'a> Draft<'a> {
             self.page.scanned += 1;
         }
         None
-    }
-}
-
-pub(super) fn outcome(result: v1::FetchResult) -> Result<v1::RecordData, BrokerError> {
-    match result.result.ok_or_else(missing_result)? {
-        Fetched::Data(data) => Ok(data),
-        Fetched::Error(error) => Err(from_detail(error)),
     }
 }

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use highwater_access::Transfer;
 use highwater_broker::{BrokerError, StartAt, TopicRef};
 use highwater_consumer_groups::TopicPartitions;
-use highwater_proto::v1;
-use highwater_proto::v1::offset_result::Result as Lookup;
 use highwater_records::partition_for_key;
 use highwater_types::{ErrorCode, FetchedOffsets, Offset, start_of_last_records};
 use tokio::time::timeout;
@@ -14,11 +13,11 @@ use tokio::time::timeout;
 use super::cursor::Cursor;
 use super::key_reader::{AT_LOG_START, KeyFilter};
 use super::lost_records::{Reliance, epoch_or_0};
-use super::page_reader::outcome;
 use super::{Page, PageOptions, PageReader, Position, Topic};
 use crate::ReadSession;
 use crate::start_offset::place;
 use highwater_gateway::forward::missing_result;
+use highwater_gateway::leader_calls::{FetchFormat, PartitionFetch};
 use highwater_gateway::{convert, to};
 
 /// Keeps a cursor small enough for the head of an HTTP request.
@@ -284,10 +283,11 @@ async fn start_positions(
     for (index, bounds) in all.into_iter().enumerate() {
         let (bounds, partition) = (bounds?, partitions[index]);
         let mut offset = place(None, position, &bounds)?.offset;
-        let Some(Lookup::Found(latest)) = &bounds[1].result else { return Err(missing_result()) };
+        let latest = bounds[1];
         if let Some(count) = before_end {
             let fetch = move |from, bytes| fetch_offsets(session, topic, partition, from, bytes);
-            offset = start_of_last_records(count, offset, latest.log_ends(), fetch).await?;
+            offset =
+                start_of_last_records(count, offset, latest.ends.ok_or_else(missing_result)?, fetch).await?;
         }
         let mut at = Position::new(0, partition, offset.0);
         at.leader_epoch = epoch_or_0(latest.leader_epoch);
@@ -303,13 +303,16 @@ async fn fetch_offsets(
     from: Offset,
     max_bytes: u32,
 ) -> Result<FetchedOffsets, BrokerError> {
-    let Topic { name: topic, id: topic_id } = topic.clone();
-    let request = v1::FetchRequest {
-        partitions: vec![v1::FetchPartition { topic, topic_id, partition, offset: from.0, max_bytes }],
-        max_bytes,
-        format: v1::RecordFormat::Records.into(),
-        ..Default::default()
+    let fetch = PartitionFetch {
+        offset: from,
+        wait: Duration::ZERO,
+        bytes_max: max_bytes as usize,
+        format: FetchFormat::Records,
     };
-    let (mut fetched, _) = session.fetch(request).await?;
-    Ok(outcome(fetched.results.pop().ok_or_else(missing_result)?)?.offsets())
+    let mut meter = session.meter(Transfer::Consume);
+    meter.ready().await;
+    let fetched = session.leader_calls().fetch(&topic.partition(partition)?, fetch).await?;
+    meter.count(fetched.size_bytes);
+    let records = fetched.records.iter().map(|record| Offset(record.offset())).collect();
+    Ok(FetchedOffsets { records, next: fetched.next_offset })
 }

@@ -13,6 +13,7 @@ use highwater_types::{Gather as _, Offset};
 use tokio::time::{Instant, sleep_until};
 
 use crate::read::{Reliance, epoch_or_0};
+use highwater_gateway::convert::known_epoch;
 
 /// A paused leader cannot report its successor, so the subscription has to look for it.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -73,7 +74,11 @@ impl Positions {
     /// Returns `None` until the start offset has been reported.
     pub(super) fn reliance(&self, partition: u32) -> Option<Reliance> {
         let data = self.partitions.get(&partition)?.reported.as_ref()?;
-        Some(Reliance { partition, offset: data.next_offset, leader_epoch: epoch_or_0(data.leader_epoch) })
+        Some(Reliance {
+            partition,
+            offset: data.next_offset,
+            leader_epoch: epoch_or_0(known_epoch(data.leader_epoch)),
+        })
     }
 
     /// Returns a partition and its last push without the records. Repeating that changes nothing for the client.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::future::pending;
 
-use highwater_broker::{Broker, BrokerError, Subscription, SubscriptionRead};
+use highwater_broker::{BrokerError, Subscription, SubscriptionRead};
 use highwater_proto::v1;
 use highwater_types::{Gather as _, limits};
 
@@ -12,8 +12,8 @@ use super::positions::Leader;
 use super::upstreams::{LeaderRequest, Upstreams, partition_error};
 use super::{parse, push};
 use crate::ReadSession;
-use highwater_gateway::convert;
-use highwater_gateway::forward::{Forwarding, LeaderPart, Origin, split_by_leader};
+use highwater_gateway::convert::record_format::FetchedRecords;
+use highwater_gateway::forward::{LeaderPart, split_by_leader};
 
 /// Record sources of one subscription: at most one for each leader.
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl Sources {
     ) -> Result<(Self, Vec<(u32, Leader)>), BrokerError> {
         // An invalid request must fail as a whole, not per leader.
         parse(start.clone())?;
-        let (local, wanted) = split(&session.broker, session.origin(), start);
+        let (local, wanted) = split(session, start);
         let mut sources = Self::default();
         let local = match local {
             Local::All => sources.open_local(session, start).await?,
@@ -76,7 +76,7 @@ impl Sources {
         while let Some((partition, started)) = local.next_start() {
             partitions.push(partition.0);
             self.notices.push_back(match started {
-                Ok(fetched) => push(partition, &topic_id, convert::batches(fetched), 0),
+                Ok(fetched) => push(partition, &topic_id, FetchedRecords::from(fetched).into(), 0),
                 Err(error) => partition_error(&start.topic, partition.0, &error),
             });
         }
@@ -150,9 +150,9 @@ enum Local {
     None,
 }
 
-fn split(broker: &Broker, origin: Origin, start: &v1::SubscribeStart) -> (Local, Vec<LeaderRequest>) {
+fn split(session: &ReadSession, start: &v1::SubscribeStart) -> (Local, Vec<LeaderRequest>) {
     let asked = if start.partitions.is_empty() {
-        let count = broker.cluster().partition_count(&start.topic).unwrap_or_default();
+        let count = session.broker.cluster().partition_count(&start.topic).unwrap_or_default();
         (0..count).map(|partition| v1::SubscribePartition { partition, position: None }).collect()
     } else {
         start.partitions.clone()
@@ -162,7 +162,7 @@ fn split(broker: &Broker, origin: Origin, start: &v1::SubscribeStart) -> (Local,
         return (Local::All, Vec::new());
     }
     let target =
-        |asked: &v1::SubscribePartition| Forwarding::target(broker, origin, &start.topic, asked.partition);
+        |asked: &v1::SubscribePartition| session.leader_calls().partition_leader(&start.topic, asked.partition);
     let mut local = Local::None;
     let mut wanted = Vec::new();
     for LeaderPart { leader, indexes } in split_by_leader(asked.iter().map(target)) {

@@ -240,7 +240,7 @@ async fn open(
     leader: &LeaderHint,
     start: v1::SubscribeStart,
 ) -> Result<Opened, BrokerError> {
-    let PooledClient { mut client, slot } = forwarding.records(leader, Duration::MAX)?;
+    let PooledClient { mut client, slot } = forwarding.subscriber(leader)?;
     let (requests, receiver) = mpsc::channel(CREDITS_WAITING_MAX);
     // Ignore the result, because a new channel always has room.
     let _ = requests.try_send(v1::SubscribeRequest { message: Some(RequestMessage::Start(start)) });

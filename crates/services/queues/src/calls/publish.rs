@@ -15,7 +15,7 @@ use crate::api_messages::new_content;
 use crate::copies::{MessageCopy, copies};
 use crate::message::write_sender;
 use crate::schema_check::check_schemas;
-use crate::{MissingExchange, Publication, QueueSession, QueueTopic, Reservation, retry};
+use crate::{MissingExchange, Publication, QueueSession, QueueTopic, Reservation};
 
 /// Time after which a message is no longer retried. Shorter than the timeouts of clients, which would publish it again.
 const STORE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -103,7 +103,7 @@ impl QueueSession {
     async fn store_batch(&self, topic: &QueueTopic, batch: Batch) -> Result<(), BrokerError> {
         let (records, places) = (&batch.records, &batch.places.into());
         let append = move || self.engine.append_into(topic, records.clone(), places, STORE_TIMEOUT);
-        if let Err(error) = retry(STORE_TIMEOUT, append).await {
+        if let Err(error) = self.engine.0.calls.leader_calls().repeat(STORE_TIMEOUT, append).await {
             // The queue may have been deleted in the meantime, for example because a program no longer handles events. The others
             // must get the messages nevertheless.
             let cluster = self.broker.cluster();

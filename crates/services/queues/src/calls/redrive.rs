@@ -17,7 +17,7 @@ use tokio_util::task::TaskTracker;
 use super::broker_error;
 use crate::api_messages::{has_upkeep, last_removal, restored};
 use crate::publishing::is_fault_of_message;
-use crate::{ConsumerOptions, Held, Message, QueueSession, QueueTopic, retry};
+use crate::{ConsumerOptions, Held, Message, QueueSession, QueueTopic};
 
 /// Time after which the call returns, even if there are more messages. Shorter than the timeouts of clients.
 const WORK_TIME: Duration = Duration::from_secs(2);
@@ -133,7 +133,13 @@ impl QueueSession {
         let (record, has_upkeep) = (&restored(record, &removal), has_upkeep(&origin.queue));
         let topic = &QueueTopic::from(origin);
         let _turn = topic.is_ordered.then_some(turn);
-        match retry(STORE_TIMEOUT, move || self.engine.append(topic, vec![record.clone()], STORE_TIMEOUT)).await
+        match self
+            .engine
+            .0
+            .calls
+            .leader_calls()
+            .repeat(STORE_TIMEOUT, move || self.engine.append(topic, vec![record.clone()], STORE_TIMEOUT))
+            .await
         {
             Err(error) if is_fault_of_message(&error) => {
                 tracing::warn!(queue = %topic.name, %error, "a dead letter was not moved back");

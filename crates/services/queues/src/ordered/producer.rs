@@ -11,11 +11,10 @@ use highwater_records::{BatchBuilder, Header, RecordsError};
 use highwater_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use tokio::time::{Instant, sleep};
 
-use crate::engine::LEADER_TIMEOUT;
-use crate::leader_calls::append_data;
 use crate::length_limit::Reservations;
 use crate::queue_log::RETRY_INTERVAL;
-use crate::{QueueEngine, QueueTopic, retry};
+use crate::{QueueEngine, QueueTopic};
+use highwater_gateway::leader_calls::{Effect, Payload};
 
 /// Number of producers that wait for their next call. A new one for each call would push others out of the partition's
 /// memory.
@@ -83,7 +82,7 @@ impl Stamp {
 impl QueueEngine {
     pub(crate) async fn new_producer(&self) -> Result<Producer, BrokerError> {
         let ids = self.0.broker.producer_ids();
-        Ok(Producer::new(retry(LEADER_TIMEOUT, move || ids.allocate()).await?.id))
+        Ok(Producer::new(self.0.calls.patiently(move || ids.allocate()).await?.id))
     }
 
     /// Like [`QueueEngine::append`], but retries until `timeout` is over. A caller's own retry could store the messages
@@ -128,11 +127,14 @@ impl QueueEngine {
         batch: &Bytes,
         deadline: Instant,
     ) -> Result<(), BrokerError> {
-        let (shared, mut unknown) = (&*self.0, None);
+        topic.check_writable()?;
+        let (calls, partition) = (self.0.calls.leader_calls(), topic.partition_ref());
+        let mut unknown = None;
         loop {
             let left = deadline.saturating_duration_since(Instant::now()).max(RETRY_INTERVAL);
-            let data = Data::Batch(batch.clone());
-            let Err(error) = append_data(&shared.broker, &shared.forwarding, topic, data, left).await else {
+            let Err(error) =
+                calls.append(&partition, Payload::Batch(batch.clone()), Effect::Idempotent, left).await
+            else {
                 return Ok(());
             };
             if error.code == ErrorCode::Timeout {

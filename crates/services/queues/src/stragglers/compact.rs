@@ -7,7 +7,6 @@ use std::time::Duration;
 use highwater_broker::{BrokerError, TopicRef};
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{RecordCopy, ShareCopies};
-use highwater_gateway::forward::{Forwarding, Origin};
 use highwater_proto::v1;
 use highwater_types::topic_name::STRAGGLERS_TOPIC;
 use highwater_types::{Offset, PartitionIndex, TopicId, TopicName};
@@ -30,7 +29,7 @@ pub(crate) async fn run(calls: CoordinatorCalls) {
     loop {
         sleep(INTERVAL).await;
         let Ok(topic) = copies_topic(&calls.broker) else { continue };
-        if Forwarding::target(&calls.broker, Origin::ThisNode, STRAGGLERS_TOPIC, 0).is_some() {
+        if calls.leader_calls().partition_leader(STRAGGLERS_TOPIC, 0).is_some() {
             continue;
         }
         // Waiting until the log has doubled limits the cost: each new byte causes at most two more to be copied.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use highwater_broker::{BrokerError, LeaderHint, QueueOnTopic};
-use highwater_gateway::forward::{PooledClient, await_response, deadline_after};
+use highwater_gateway::forward::Within;
 use highwater_gateway::leader_calls::Effect;
 use highwater_proto::internal::v1::CountStreamConsumersRequest;
 use parking_lot::Mutex;
@@ -77,9 +77,7 @@ impl QueueEngine {
         node: LeaderHint,
         request: CountStreamConsumersRequest,
     ) -> Result<Vec<u32>, BrokerError> {
-        let PooledClient { mut client, slot: _slot } = self.0.forwarding.share_groups(&node, Duration::ZERO)?;
-        let call = client.count_stream_consumers(self.0.forwarding.request(request));
-        Ok(await_response(&node, Effect::Read, deadline_after(TIMEOUT), call).await?.consumers)
+        Ok(self.0.forwarding.call(&node, Effect::Read, request, Within::work(TIMEOUT)).await?.consumers)
     }
 }
 

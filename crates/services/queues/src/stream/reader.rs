@@ -78,9 +78,7 @@ impl Reader {
 
     /// Returns the next records that the client wants, and moves the position behind them.
     async fn read(&mut self, wait: Duration) -> Result<Vec<Record>, BrokerError> {
-        let Source { broker, queue, .. } = &self.source;
-        let read = queue.ask_leader(broker, self.source.read(self.position.next, wait)).await;
-        match read {
+        match self.source.read(self.position.next, wait).await {
             Ok(Read { mut records, next, epoch, .. }) if epoch == self.position.epoch => {
                 self.position.next = next.max(self.position.next);
                 records.retain(|record| {
@@ -95,7 +93,7 @@ impl Reader {
                 Err(error)
             }
             _ => {
-                self.position = queue.ask_leader(broker, self.checked_position()).await?;
+                self.position = self.checked_position().await?;
                 Ok(Vec::new())
             }
         }

@@ -3,14 +3,14 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use highwater_broker::BrokerError;
-use highwater_proto::v1;
+use highwater_broker::{BrokerError, OffsetQuery};
+use highwater_gateway::leader_calls::{FetchFormat, PartitionFetch};
 use highwater_records::split_batches;
 use highwater_types::{ErrorCode, Offset, TimestampMs};
 
 use super::reader::Position;
 use crate::engine::READ_BYTES;
-use crate::leader_calls::{Query, find_ends, find_offset};
+use crate::leader_calls::{find_ends, find_offset};
 use crate::record_source::Source;
 
 /// The first message that a consumer of a stream wants.
@@ -33,8 +33,8 @@ impl StreamStart {
         let Source { broker, forwarding, queue, .. } = source;
         let log = find_ends(broker, forwarding, queue).await?;
         let since = |time_ms: i64| {
-            let query = v1::offset_query::Query::TimestampMs(time_ms.max(0));
-            find_offset(broker, forwarding, queue.partition_id(), Some(query))
+            let query = OffsetQuery::AtTime(TimestampMs(time_ms.max(0)));
+            find_offset(broker, forwarding, queue.partition_id(), query)
         };
         let (found, wanted_from) = match self {
             Self::Next => (None, Offset::ZERO),
@@ -58,14 +58,14 @@ async fn last_batch(source: &Source, mut unsearched: Range<Offset>) -> Result<Op
         let from = Offset(unsearched.end.0.saturating_sub(step)).max(unsearched.start);
         let mut offset = from;
         while offset < unsearched.end {
-            let query = Query {
+            let query = PartitionFetch {
                 offset,
                 wait: Duration::ZERO,
-                bytes_max: READ_BYTES,
-                format: v1::RecordFormat::Batches,
+                bytes_max: READ_BYTES as usize,
+                format: FetchFormat::Batches,
             };
-            let data = match source.fetch(&query).await {
-                Ok(data) if data.next_offset > offset.0 => data,
+            let data = match source.fetch(query).await {
+                Ok(data) if data.next_offset > offset => data,
                 Err(error) if error.code != ErrorCode::OffsetOutOfRange => return Err(error),
                 _ => {
                     return Err(BrokerError::new(
@@ -76,7 +76,7 @@ async fn last_batch(source: &Source, mut unsearched: Range<Offset>) -> Result<Op
             };
             let batches = data.batches.into_iter().flat_map(split_batches).map_while(Result::ok);
             let starts = batches.map(|batch| batch.base_offset()).filter(|start| *start < unsearched.end);
-            (found, offset) = (starts.max().or(found), Offset(data.next_offset));
+            (found, offset) = (starts.max().or(found), data.next_offset);
         }
         (unsearched.end, step) = (from, step.saturating_mul(2));
     }

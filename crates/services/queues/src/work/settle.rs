@@ -12,8 +12,7 @@ use highwater_types::{ErrorCode, Offset};
 
 use super::receipt::Receipt;
 use super::{MESSAGES_MAX, WorkQueue, lease_time};
-use crate::engine::LEADER_TIMEOUT;
-use crate::{QueueSession, retry, return_delay};
+use crate::{QueueSession, return_delay};
 
 /// Outlasts the storing of dead letters and an election, so that nobody gets a message that already has one.
 const REJECTION_LEASE: Duration = Duration::from_secs(15);
@@ -94,7 +93,7 @@ impl WorkQueue {
     /// Returns the leases that had ended before, like the two functions below.
     async fn extend(&self, leases: &Leases, duration: Duration) -> Result<Leases, BrokerError> {
         let update = &self.lease_update(leases.clone(), LeaseAction::Extend(duration));
-        retry(LEADER_TIMEOUT, move || self.calls().update_leases(update)).await
+        self.calls().patiently(move || self.calls().update_leases(update)).await
     }
 
     async fn end(&self, leases: &Leases, outcome: Outcome) -> Result<Leases, BrokerError> {
@@ -105,7 +104,7 @@ impl WorkQueue {
             is_unknown.fetch_or(ended.as_ref().is_err_and(|error| error.code == ErrorCode::Timeout), Relaxed);
             ended
         };
-        let ended = retry(LEADER_TIMEOUT, attempt).await?;
+        let ended = self.calls().patiently(attempt).await?;
         // The attempt without an answer may have ended them, so the client must not hear that nothing was changed.
         if is_unknown.load(Relaxed) && !ended.is_empty() {
             let message = "the leases have ended, but it is unknown whether all of them have got this outcome";
@@ -124,7 +123,7 @@ impl WorkQueue {
         let report = move || async move {
             self.calls().log_of_group_grew(&self.group, self.find_extent().await?.log).await
         };
-        retry(LEADER_TIMEOUT, report).await?;
+        self.calls().patiently(report).await?;
         let mut ended = self.extend(leases, REJECTION_LEASE).await?;
         let mut valid: Leases = leases.iter().copied().filter(|lease| !ended.contains(lease)).collect();
         valid.sort_unstable();

@@ -20,6 +20,7 @@ use highwater_consumer_groups::share::{
 use highwater_gateway::convert::broker_error::shutting_down;
 use highwater_gateway::to;
 use highwater_proto::v1;
+use highwater_types::limits::ELECTION_PATIENCE_LONG;
 use highwater_types::limits::{GRPC_CLIENT_MESSAGE_BYTES, GRPC_MESSAGE_BYTES_MAX};
 use highwater_types::{ErrorCode, Offset};
 use prost::Message as _;
@@ -29,12 +30,11 @@ use tokio_util::sync::CancellationToken;
 use super::receipt::{Receipt, Secret};
 use super::selection::Selection;
 use super::{MESSAGES_MAX, WorkQueue, at_most, lease_time};
-use crate::engine::LEADER_TIMEOUT;
+use crate::QueueSession;
 use crate::leader_calls::Extent;
 use crate::message::read_stored;
 use crate::queue_log::QueueLog;
 use crate::when_to_dead_letter::{Attempt, death_before_delivery};
-use crate::{QueueSession, retry};
 
 /// Well below the time after which proxies cut a quiet call.
 const WAIT_MS_DEFAULT: u32 = 5_000;
@@ -121,7 +121,7 @@ struct Assigned {
 
 impl Take {
     async fn run(mut self) -> Result<v1::TakeResponse, BrokerError> {
-        let give_up_at = self.wait_until.max(Instant::now() + LEADER_TIMEOUT);
+        let give_up_at = self.wait_until.max(Instant::now() + ELECTION_PATIENCE_LONG);
         let taken = loop {
             let taken = match self.attempt(give_up_at).await {
                 // A new coordinator does not know the worker.
@@ -323,13 +323,13 @@ impl Take {
             id,
             duration: self.lease,
         };
-        let granted = retry(LEADER_TIMEOUT, move || calls.grant_leases(request)).await;
+        let granted = calls.patiently(move || calls.grant_leases(request)).await;
         if granted.is_ok() && !self.abandoned.is_cancelled() {
             return granted;
         }
         let leases = chosen.iter().map(|delivery| (delivery.offset, id)).collect();
         let undo = &self.queue.lease_update(leases, LeaseAction::End(Outcome::Unseen));
-        retry(LEADER_TIMEOUT, move || calls.update_leases(undo)).await?;
+        calls.patiently(move || calls.update_leases(undo)).await?;
         Err(granted.err().unwrap_or_else(shutting_down))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A leader returns such a record only as the first one of its partition, and either the record or the other
 //! partitions are left out. So this module takes the record out, and asks again for the partitions that were passed
-//! over. It works on finished responses, and therefore also with leaders that do not know `max_message_bytes`.
+//! over.
 
 use std::time::Duration;
 
@@ -13,8 +13,9 @@ use highwater_types::limits;
 use prost::Message as _;
 use tokio::time::timeout;
 
-use super::{failed, max_bytes_within, size_bytes, trim, withhold};
+use super::{failed, max_bytes_within, trim, withhold};
 use crate::MessageLimit;
+use crate::convert::record_format::result_size_bytes;
 
 /// Each further fetch can read one more large record in vain.
 const REFETCHES_MAX: usize = 16;
@@ -65,7 +66,7 @@ where
     let mut goes_on = bytes > 0 || !draft.withheld.is_empty();
     for _ in 0..REFETCHES_MAX {
         let Some((indexes, rest)) = draft.passed_over(bytes).filter(|_| goes_on) else { break };
-        let large_bytes = draft.large.as_ref().map_or(0, |(_, large)| size_bytes(large));
+        let large_bytes = draft.large.as_ref().map_or(0, |(_, large)| result_size_bytes(large));
         let _counted = broker.partitions().outbound().count(bytes + large_bytes);
         let patience = if bytes == 0 { REFETCH_TIMEOUT } else { TOP_UP_TIMEOUT };
         let Ok(Ok((more, more_bytes))) = timeout(patience, fetch(rest)).await else { break };
@@ -81,7 +82,7 @@ where
         for (result, asked) in draft.results.iter_mut().zip(&request.partitions) {
             withhold(result, asked.offset);
         }
-        bytes = size_bytes(&large);
+        bytes = result_size_bytes(&large);
         draft.results[index] = large;
     } else if bytes > draft.max_bytes() {
         bytes = trim(&mut draft.results, &request.partitions, request.max_bytes as usize);
@@ -103,10 +104,10 @@ impl Draft<'_> {
             // A result above `max_bytes` is a single record or batch. A client that asks for more than gRPC's default
             // has raised its limit.
             let room = self.limit.safe_bytes().saturating_sub(frame_bytes).max(self.max_bytes());
-            let found = self.results.iter().position(|result| size_bytes(result) > room);
+            let found = self.results.iter().position(|result| result_size_bytes(result) > room);
             let Some(index) = found else { return taken_out };
             let (result, asked) = (&mut self.results[index], &self.request.partitions[index]);
-            let (bytes, (subject, next_offset)) = (size_bytes(result), describe(result, asked));
+            let (bytes, (subject, next_offset)) = (result_size_bytes(result), describe(result, asked));
             taken_out += bytes;
             self.withheld.push(index);
             if let Some(mut error) = self.limit.refusal(frame_bytes + bytes, || subject) {

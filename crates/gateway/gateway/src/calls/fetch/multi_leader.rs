@@ -20,9 +20,10 @@ use highwater_proto::v1;
 use highwater_types::{ErrorCode, limits};
 use tokio::time::{Instant, sleep_until};
 
-use super::{Fetcher, LeaderPart, convert, failed, forward, missing_result, serve_locally, trim};
-use crate::forward::{merge, timed_out};
-use crate::leader_calls::Effect;
+use super::{failed, fetch_from, trim};
+use crate::convert;
+use crate::forward::{LeaderPart, merge, missing_result, timed_out};
+use crate::leader_calls::{Effect, LeaderCalls};
 
 /// Grace period for the leaders' last responses after the client's maximum wait has elapsed.
 const LAST_ANSWER_GRACE: Duration = Duration::from_millis(250);
@@ -43,7 +44,7 @@ type ResultFuture<'a> = Pin<Box<dyn Future<Output = (usize, Result<LeaderResult,
 
 /// A fetch from several leaders.
 struct MultiLeaderFetch<'a> {
-    fetcher: Fetcher<'a>,
+    calls: LeaderCalls<'a>,
     request: &'a v1::FetchRequest,
     parts: &'a [LeaderPart],
     max_bytes: usize,
@@ -51,7 +52,7 @@ struct MultiLeaderFetch<'a> {
 
 /// Executes the fetch. Returns the response and the total size of its records.
 pub(super) async fn fetch(
-    fetcher: Fetcher<'_>,
+    calls: LeaderCalls<'_>,
     request: v1::FetchRequest,
     parts: Vec<LeaderPart>,
 ) -> Result<(v1::FetchResponse, usize), BrokerError> {
@@ -59,7 +60,7 @@ pub(super) async fn fetch(
     let deadline = Instant::now() + wait;
     let max_bytes = convert::bytes_or(request.max_bytes, limits::FORWARDED_FETCH_BYTES_MAX)
         .min(limits::FORWARDED_FETCH_BYTES_MAX);
-    let leaders = MultiLeaderFetch { fetcher, request: &request, parts: &parts, max_bytes };
+    let leaders = MultiLeaderFetch { calls, request: &request, parts: &parts, max_bytes };
     let mut leader_results = leaders.first(deadline).await?;
     if !wait.is_zero() {
         leaders.wait(&mut leader_results, deadline).await?;
@@ -79,14 +80,10 @@ impl MultiLeaderFetch<'_> {
             format: self.request.format,
             max_message_bytes: self.request.max_message_bytes,
         };
-        let fetcher = self.fetcher;
         Box::pin(async move {
-            let read = match leader {
-                None => serve_locally(fetcher.broker, request_part).await,
-                Some(leader) => forward(fetcher.broker, fetcher.forwarding, leader, request_part).await,
-            };
+            let read = fetch_from(self.calls, leader.as_ref(), request_part).await;
             let result = read.map(|(answer, bytes)| {
-                let permit = fetcher.broker.partitions().outbound().count(bytes);
+                let permit = self.calls.broker.partitions().outbound().count(bytes);
                 LeaderResult { results: answer.results, bytes, _permit: Some(permit) }
             });
             (part, result)
@@ -106,7 +103,7 @@ impl MultiLeaderFetch<'_> {
                 biased;
                 answered = asked.next() => answered,
                 () = sleep_until(limit) => None,
-                () = self.fetcher.broker.partitions().outbound().wanted_back(), if has_records => None,
+                () = self.calls.broker.partitions().outbound().wanted_back(), if has_records => None,
             };
             let Some((part, result)) = answered else { break };
             leader_results[part] = Some(result?);
@@ -147,7 +144,7 @@ impl MultiLeaderFetch<'_> {
             let answered = tokio::select! {
                 answered = asked.next() => answered,
                 () = sleep_until(deadline + LAST_ANSWER_GRACE) => None,
-                () = self.fetcher.broker.partitions().outbound().wanted_back(), if has_records => None,
+                () = self.calls.broker.partitions().outbound().wanted_back(), if has_records => None,
             };
             let Some((part, result)) = answered else { return Ok(()) };
             leader_results[part] = result?;

@@ -8,7 +8,7 @@ use highwater_consumer_groups::{Group, Member, MemberId, MemberState};
 use highwater_proto::v1;
 use highwater_types::{Gather as _, PartitionId};
 
-use super::{Client, GroupCall, convert, lag};
+use super::{GroupCall, convert, lag};
 use crate::Session;
 use crate::calls::authorize::Authorize as _;
 use crate::forward::Origin;
@@ -27,9 +27,8 @@ impl Session {
             let here = || async move {
                 Ok(self.with_stalls(self.render(&self.broker.groups().describe(group.clone()).await?)))
             };
-            let there = |mut client: Client, request| async move { client.describe_group(request).await };
             let (mut described, _) =
-                self.coordinate(GroupCall::new(group, Effect::Read, &request), here, there).await?;
+                self.coordinate(GroupCall::new(group, Effect::Read, &request), here).await?;
             self.remove_hidden_topics(&mut described);
             if with_lag {
                 let bounds = self.bounds(&described.partitions).await;

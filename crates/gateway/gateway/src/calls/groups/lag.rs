@@ -2,33 +2,25 @@
 //! partition.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_broker::{BrokerError, GroupDescription};
+use highwater_broker::{BrokerError, GroupDescription, OffsetLookup, OffsetQuery};
 use highwater_proto::v1;
-use highwater_proto::v1::offset_query::Query;
-use highwater_proto::v1::offset_result::Result as Found;
-use highwater_types::{ErrorCode, Gather as _, LogEnds, Offset, PartitionId, limits};
-use tokio::time::timeout;
+use highwater_types::{Gather as _, LogEnds, Offset, PartitionId, PartitionIndex, limits};
 
 use super::time_slice::TimeSlice;
 use crate::Session;
-use crate::calls::list_offsets::list_offsets;
 use crate::convert::broker_error::detail;
+use crate::convert::topic_ref;
 use crate::forward::missing_result;
 
-/// Log start offset and high watermark of a partition, or the reason why they are unknown.
-pub(super) type Bounds = Result<(v1::FoundOffset, v1::FoundOffset), Box<v1::ErrorDetail>>;
+/// The start and the ends of a partition's log, or the reason why they are unknown.
+pub(super) type Bounds = Result<(Offset, LogEnds), Box<BrokerError>>;
 
 /// A partition, identified by its topic id and its number.
 pub(super) type TopicPartition = (String, u32);
 
-/// Offsets requested from the leaders: the log start offset and the high watermark.
-const PLACES: [v1::OffsetPlace; 2] = [v1::OffsetPlace::Earliest, v1::OffsetPlace::Latest];
-/// Timeout for the leaders' responses. When it expires, the missing offsets are reported as unknown, so that
-/// the response is not delayed further.
-const LEADERS_TIMEOUT: Duration = Duration::from_secs(3);
+const QUERIES: [OffsetQuery; 2] = [OffsetQuery::Earliest, OffsetQuery::LastStable];
 
 /// Lag of a group in one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -93,8 +85,8 @@ impl Session {
     fn lags_of(&self, description: &GroupDescription, bounds: &HashMap<PartitionId, Bounds>) -> Vec<GroupLag> {
         let GroupDescription { name, group, .. } = description;
         let lag_in = |id: PartitionId| {
-            let (start, end) = bounds.get(&id)?.as_ref().ok()?;
-            Some((id, lag(group.resume_offset(id).map(|offset| offset.0), start.offset(), end.log_ends())))
+            let (start, ends) = bounds.get(&id)?.as_ref().ok()?;
+            Some((id, lag(group.resume_offset(id), *start, *ends)))
         };
         let lags: Vec<_> = self.broker.groups().partitions_of(group).into_iter().filter_map(lag_in).collect();
         let topics = lags.chunk_by(|(a, _), (b, _)| a.topic == b.topic).filter_map(|lags| {
@@ -139,7 +131,7 @@ impl Session {
         let asked = topics.into_iter().map(|((topic, topic_id), indexes)| async move {
             let indexes: Vec<u32> = indexes.into_iter().collect();
             let mut found = Vec::with_capacity(indexes.len());
-            for indexes in indexes.chunks(limits::PARTITIONS_PER_REQUEST_MAX / PLACES.len()) {
+            for indexes in indexes.chunks(limits::PARTITIONS_PER_REQUEST_MAX / QUERIES.len()) {
                 found.extend(self.bounds_of(topic, topic_id, indexes).await);
             }
             found.into_iter().map(|(index, bounds)| ((topic_id.to_owned(), index), bounds)).collect::<Vec<_>>()
@@ -148,66 +140,37 @@ impl Session {
     }
 
     async fn bounds_of(&self, topic: &str, topic_id: &str, partitions: &[u32]) -> Vec<(u32, Bounds)> {
-        let queries = partitions.iter().flat_map(|partition| {
-            PLACES
-                .map(|place| v1::OffsetQuery { partition: *partition, query: Some(Query::Place(place.into())) })
+        let lookups =
+            |partition: &u32| QUERIES.map(|query| OffsetLookup::new(PartitionIndex(*partition), query));
+        let lookups: Vec<_> = partitions.iter().flat_map(lookups).collect();
+        let listed = async {
+            self.leader_calls().list_offsets_briefly(&topic_ref(topic.to_owned(), topic_id)?, &lookups).await
+        };
+        let listed = listed.await.unwrap_or_else(|error| vec![Err(error); lookups.len()]);
+        let bounds = listed.as_chunks().0.iter().map(|[earliest, latest]| {
+            let start = earliest.clone()?.offset.unwrap_or_default();
+            Ok((start, latest.clone()?.ends.ok_or_else(missing_result)?))
         });
-        let request = v1::ListOffsetsRequest {
-            topic: topic.to_owned(),
-            topic_id: topic_id.to_owned(),
-            queries: queries.collect(),
-        };
-        let listing = list_offsets(&self.broker, &self.forwarding, self.origin, request);
-        let listed = match timeout(LEADERS_TIMEOUT, listing).await {
-            Ok(listed) => listed,
-            Err(_) => {
-                Err(BrokerError::new(ErrorCode::Timeout, "a leader did not report its high watermarks in time"))
-            }
-        };
-        match listed {
-            Ok(listed) => listed
-                .results
-                .as_chunks::<{ PLACES.len() }>()
-                .0
-                .iter()
-                .map(|[first, last]| {
-                    (first.partition, found(first).and_then(|start| Ok((start, found(last)?))))
-                })
-                .collect(),
-            Err(error) => {
-                let error = Box::new(detail(error));
-                partitions.iter().map(|partition| (*partition, Err(error.clone()))).collect()
-            }
-        }
+        partitions.iter().copied().zip(bounds).collect()
     }
 }
 
 /// Sets the offsets and the lag of a partition, or the reason why they are unknown.
 pub(super) fn add_lag(partition: &mut v1::GroupPartition, bounds: &BTreeMap<TopicPartition, Bounds>) {
     match bounds.get(&(partition.topic_id.clone(), partition.partition)) {
-        Some(Ok((start, end))) => {
-            partition.log_start_offset = Some(start.offset());
-            let ends = end.log_ends();
+        Some(Ok((start, ends))) => {
+            partition.log_start_offset = Some(start.0);
             partition.high_watermark = Some(ends.high_watermark.offset().0);
-            partition.lag = Some(lag(partition.committed_offset, start.offset(), ends));
+            partition.lag = Some(lag(partition.committed_offset.map(Offset), *start, *ends));
         }
-        Some(Err(error)) => partition.error = Some(*error.clone()),
+        Some(Err(error)) => partition.error = Some(detail(*error.clone())),
         None => {}
     }
 }
 
-fn found(result: &v1::OffsetResult) -> Result<v1::FoundOffset, Box<v1::ErrorDetail>> {
-    match &result.result {
-        Some(Found::Found(found)) => Ok(*found),
-        Some(Found::Error(error)) => Err(Box::new(error.clone())),
-        None => Err(Box::new(detail(missing_result()))),
-    }
-}
-
 /// Returns the number of records in the log that the group has not committed yet.
-fn lag(committed: Option<i64>, start: i64, ends: LogEnds) -> u64 {
-    let from = committed.map_or(start, |committed| committed.max(start));
-    ends.lag(Offset(from))
+fn lag(committed: Option<Offset>, start: Offset, ends: LogEnds) -> u64 {
+    ends.lag(committed.map_or(start, |committed| committed.max(start)))
 }
 
 #[cfg(test)]
@@ -217,15 +180,15 @@ mod tests {
     #[test]
     fn the_lag_counts_existing_records_that_are_not_committed() {
         let ends = v1::FoundOffset { offset: Some(25), ..Default::default() }.log_ends();
-        assert_eq!(lag(None, 10, ends), 15, "nothing is committed");
-        assert_eq!(lag(Some(20), 10, ends), 5);
-        assert_eq!(lag(Some(5), 10, ends), 15, "retention took what was not read");
-        assert_eq!(lag(Some(30), 10, ends), 0, "what was reset beyond the end");
+        assert_eq!(lag(None, Offset(10), ends), 15, "nothing is committed");
+        assert_eq!(lag(Some(Offset(20)), Offset(10), ends), 5);
+        assert_eq!(lag(Some(Offset(5)), Offset(10), ends), 15, "retention took what was not read");
+        assert_eq!(lag(Some(Offset(30)), Offset(10), ends), 0, "what was reset beyond the end");
     }
 
     #[test]
     fn records_behind_an_open_transaction_count_although_an_older_leader_sends_no_high_watermark() {
         let found = v1::FoundOffset { offset: Some(1), records_end: Some(9), ..Default::default() };
-        assert_eq!(lag(Some(1), 0, found.log_ends()), 8);
+        assert_eq!(lag(Some(Offset(1)), Offset(0), found.log_ends()), 8);
     }
 }

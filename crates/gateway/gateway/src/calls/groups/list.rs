@@ -7,11 +7,11 @@ use highwater_broker::{BrokerError, GroupRange, LeaderHint};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, NamePart, limits};
 
-use super::{Client, convert};
+use super::convert;
 use crate::Session;
 use crate::convert::broker_error::detail;
 use crate::convert::bytes_or;
-use crate::forward::{Origin, timed_out};
+use crate::forward::Origin;
 use crate::leader_calls::Effect;
 
 impl Session {
@@ -21,7 +21,7 @@ impl Session {
         Box::pin(async move {
             let limit =
                 bytes_or(request.page_size, limits::GROUPS_PER_PAGE_MAX).min(limits::GROUPS_PER_PAGE_MAX);
-            let mut patience = self.leader_calls().patience();
+            let mut patience = self.patience();
             loop {
                 let page = self.list_once(&request, limit).await;
                 if page.errors.is_empty() || !self.broker.groups().can_elect_all() || !patience.pause().await {
@@ -104,12 +104,9 @@ impl Session {
     ) -> Result<v1::ListGroupsResponse, BrokerError> {
         let mut groups = Vec::new();
         loop {
-            let call = |mut client: Client, request| async move { client.list_groups(request).await };
-            let mut page = tokio::select! {
-            biased;
-            page = self.forward_to_coordinator(other, Effect::Read, Duration::ZERO, request.clone(), call) => page?,
-            () = self.leader_calls().until_unreachable(other.node) => return Err(timed_out(other, Effect::Read)),
-            };
+            let calls = self.leader_calls();
+            let call = calls.ask_coordinator(other, Effect::Read, request.clone(), Duration::ZERO);
+            let mut page = calls.while_reachable(other, call).await?;
             page.groups.retain(|listed| self.rights.lists_group(&listed.group));
             groups.append(&mut page.groups);
             if groups.len() >= limit || page.next_page_token.is_empty() {

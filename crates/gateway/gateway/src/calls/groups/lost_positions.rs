@@ -12,22 +12,15 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::{BoxFuture, try_join_all};
-use highwater_broker::{BrokerError, NewOffset};
+use highwater_broker::{BrokerError, NewOffset, OffsetLookup, OffsetQuery, TopicRef};
 use highwater_consumer_groups::Committer;
-use highwater_proto::v1;
-use highwater_proto::v1::offset_query::Query;
-use highwater_proto::v1::offset_result::Result as Lookup;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset};
-use tokio::time::timeout;
 
-use super::offsets::LEADERS_TIMEOUT;
 use crate::Session;
-use crate::calls::list_offsets::list_offsets;
-use crate::convert::write_epoch;
-use crate::forward::Origin;
+use crate::leader_calls::LeaderCalls;
 
 /// Offsets of one topic, each with the query for an end that it should not pass.
-type Positions<'a> = Vec<(&'a mut NewOffset, v1::OffsetQuery)>;
+type Positions<'a> = Vec<(&'a mut NewOffset, OffsetLookup)>;
 /// Offsets, each with the end that it has passed.
 type Beyond<'a> = Vec<(&'a mut NewOffset, Offset)>;
 
@@ -58,14 +51,14 @@ impl Session {
     fn find_beyond<'a>(
         &'a self,
         offsets: &'a mut [NewOffset],
-        end: fn(&NewOffset, LeaderEpoch) -> Option<Query>,
+        end: fn(&NewOffset, LeaderEpoch) -> Option<OffsetQuery>,
     ) -> BoxFuture<'a, Result<Beyond<'a>, BrokerError>> {
         let mut topics: BTreeMap<String, Positions<'a>> = BTreeMap::new();
         for new in offsets {
             if let Some(last) = self.broker.groups().last_epoch_before_restore(&new.partition)
                 && let Some(query) = end(new, last)
             {
-                let query = v1::OffsetQuery { partition: new.partition.index.0, query: Some(query) };
+                let query = OffsetLookup::new(new.partition.index, query);
                 topics.entry(new.partition.topic.name.clone()).or_default().push((new, query));
             }
         }
@@ -82,19 +75,16 @@ impl Session {
         topic: String,
         positions: Positions<'a>,
     ) -> BoxFuture<'a, Result<Beyond<'a>, BrokerError>> {
-        let queries = positions.iter().map(|(_, query)| *query).collect();
-        let request = v1::ListOffsetsRequest { topic, topic_id: String::new(), queries };
-        let listing = list_offsets(&self.broker, &self.forwarding, Origin::ThisNode, request);
+        let lookups: Vec<_> = positions.iter().map(|(_, lookup)| *lookup).collect();
         Box::pin(async move {
-            let listed = timeout(LEADERS_TIMEOUT, listing).await.map_err(|_| unchecked())??;
+            let calls = LeaderCalls::of_node(&self.broker, &self.forwarding);
+            let listed = calls.list_offsets_briefly(&TopicRef::named(topic), &lookups).await;
+            let listed = listed.map_err(|error| if error.code.is_retriable() { unchecked() } else { error })?;
             let mut beyond = Vec::new();
-            for ((new, asked), end) in positions.into_iter().zip(listed.results) {
-                let Some(Lookup::Found(found)) = end.result else { return Err(unchecked()) };
-                let end = match asked.query {
-                    // The latest offset stops at an open transaction, and a consumer may read past that.
-                    Some(Query::Place(_)) => Some(found.log_ends().high_watermark.offset()),
-                    _ => found.offset.map(Offset),
-                };
+            for ((new, _), found) in positions.into_iter().zip(listed) {
+                let found = found.map_err(|_| unchecked())?;
+                // The latest offset stops at an open transaction, and a consumer may read past that.
+                let end = found.ends.map(|ends| ends.high_watermark.offset()).or(found.offset);
                 if let Some(end) = end.filter(|end| *end < new.offset) {
                     beyond.push((new, end));
                 }
@@ -104,12 +94,12 @@ impl Session {
     }
 }
 
-fn end_of_log_without_epoch(new: &NewOffset, _: LeaderEpoch) -> Option<Query> {
-    known_epoch(new).is_none().then(|| Query::Place(v1::OffsetPlace::Latest.into()))
+fn end_of_log_without_epoch(new: &NewOffset, _: LeaderEpoch) -> Option<OffsetQuery> {
+    known_epoch(new).is_none().then_some(OffsetQuery::LastStable)
 }
 
-fn end_of_lost_epoch(new: &NewOffset, last: LeaderEpoch) -> Option<Query> {
-    known_epoch(new).filter(|epoch| *epoch <= last).and_then(write_epoch).map(Query::EndOfEpoch)
+fn end_of_lost_epoch(new: &NewOffset, last: LeaderEpoch) -> Option<OffsetQuery> {
+    known_epoch(new).filter(|epoch| *epoch <= last).map(OffsetQuery::EndOfEpoch)
 }
 
 /// Some clients send 0 when they know no epoch.

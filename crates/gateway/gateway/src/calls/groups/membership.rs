@@ -13,7 +13,7 @@ use highwater_proto::v1;
 use highwater_types::ErrorCode;
 use highwater_types::dynamic_settings::CONSUMER_SESSION_TIMEOUT;
 
-use super::{Client, GroupCall, convert};
+use super::{GroupCall, convert};
 use crate::calls::authorize::Authorize as _;
 use crate::convert::broker_error::hint;
 use crate::leader_calls::Effect;
@@ -43,9 +43,8 @@ impl Session {
                     coordinator: None,
                 })
             };
-            let there = |mut client: Client, request| async move { client.join_group(request).await };
             let (joined, coordinator) =
-                self.coordinate(GroupCall::new(&join.group, Effect::Idempotent, &request), here, there).await?;
+                self.coordinate(GroupCall::new(&join.group, Effect::Idempotent, &request), here).await?;
             let membership = joined.membership.map(|membership| self.without_hidden_names(membership));
             Ok(v1::JoinGroupResponse { membership, coordinator: coordinator.map(hint) })
         })
@@ -71,10 +70,9 @@ impl Session {
                     coordinator: None,
                 })
             };
-            let there = |mut client: Client, request| async move { client.heartbeat(request).await };
             let wait = wait_max.min(self.broker.groups().duration(&heartbeat.group, CONSUMER_SESSION_TIMEOUT));
             let call = GroupCall { wait, ..GroupCall::new(&heartbeat.group, Effect::Idempotent, &request) };
-            let (heard, coordinator) = self.coordinate(call, here, there).await?;
+            let (heard, coordinator) = self.coordinate(call, here).await?;
             let membership = heard.membership.map(|membership| self.without_hidden_names(membership));
             Ok(v1::HeartbeatResponse { membership, coordinator: coordinator.map(hint) })
         })
@@ -104,11 +102,7 @@ impl Session {
             let here = || async move {
                 self.broker.groups().leave(leave.clone()).await.map(|()| v1::LeaveGroupResponse {})
             };
-            let there = |mut client: Client, request| async move { client.leave_group(request).await };
-            Ok(self
-                .coordinate(GroupCall::new(&leave.group, Effect::Idempotent, &request), here, there)
-                .await?
-                .0)
+            Ok(self.coordinate(GroupCall::new(&leave.group, Effect::Idempotent, &request), here).await?.0)
         })
     }
 
@@ -124,8 +118,7 @@ impl Session {
             self.rights
                 .log_change(&format_args!("remove member {:?} of group {:?}", request.member, request.group));
             let here = || self.remove_member_here(&group, member.clone(), &request);
-            let there = |mut client: Client, request| async move { client.remove_group_member(request).await };
-            Ok(self.coordinate(GroupCall::new(&group, Effect::Once, &request), here, there).await?.0)
+            Ok(self.coordinate(GroupCall::new(&group, Effect::Once, &request), here).await?.0)
         })
     }
 

@@ -1,30 +1,23 @@
 //! Commits, fetches, resets and deletes the offsets of consumer groups.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use highwater_broker::{
-    BrokerError, CommitOffsets, FetchedOffset, InTransaction, NewOffset, OffsetReader, PartitionRef,
+    BrokerError, CommitOffsets, FetchedOffset, FoundOffset, InTransaction, NewOffset, OffsetLookup,
+    OffsetQuery, OffsetReader, PartitionRef, TopicRef,
 };
 use highwater_consumer_groups::{Committer, Epoch, GroupName};
 use highwater_proto::v1;
-use highwater_proto::v1::offset_query::Query;
-use highwater_proto::v1::offset_result;
-use highwater_types::{ErrorCode, Gather as _, PartitionIndex};
-use tokio::time::timeout;
+use highwater_types::{ErrorCode, Gather as _, Offset};
 
-use super::{Client, GroupCall, convert};
+use super::{GroupCall, convert};
 use crate::Session;
 use crate::calls::authorize::Authorize as _;
-use crate::calls::list_offsets::list_offsets;
 use crate::convert::broker_error::detail;
 use crate::convert::{check_partition_count, offset, partition_ref, producer, read_epoch, write_epoch};
 use crate::forward::Origin;
 use crate::leader_calls::Effect;
-
-/// Timeout for the partition leaders to look up offsets.
-pub(super) const LEADERS_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Session {
     /// Commits offsets.
@@ -38,14 +31,13 @@ impl Session {
             check_partition_count(request.offsets.len())?;
             self.ensure_shards().await?;
             let here = || self.commit_here(group.clone(), request.clone());
-            let there = |mut client: Client, request| async move { client.commit_offsets(request).await };
             // A rewind that arrives late would undo later commits.
             let effect = if request.offsets.iter().any(|commit| commit.may_rewind) {
                 Effect::Once
             } else {
                 Effect::Idempotent
             };
-            Ok(self.coordinate(GroupCall::new(&group, effect, &request), here, there).await?.0)
+            Ok(self.coordinate(GroupCall::new(&group, effect, &request), here).await?.0)
         })
     }
 
@@ -88,9 +80,8 @@ impl Session {
             // The broker also returns all offsets if the request names topics, but no partition.
             let is_for_all = request.topics.iter().all(|topic| topic.partitions.is_empty());
             let here = || self.fetch_local_offsets(group.clone(), request.topics.clone());
-            let there = |mut client: Client, request| async move { client.fetch_offsets(request).await };
             let (mut fetched, _) =
-                self.coordinate(GroupCall::new(&group, Effect::Read, &request), here, there).await?;
+                self.coordinate(GroupCall::new(&group, Effect::Read, &request), here).await?;
             fetched.offsets.retain(|offset| !is_for_all || self.rights.lists_topic(&offset.topic));
             Ok(fetched)
         })
@@ -123,8 +114,9 @@ impl Session {
             let group = convert::group(&request.group)?;
             check_partition_count(request.offsets.len())?;
             let asked = std::mem::take(&mut request.offsets);
+            let resets = read_resets(asked.clone())?;
             let refusals = match self.origin {
-                Origin::Client | Origin::ThisNode => self.beyond_the_end(&asked).await,
+                Origin::Client | Origin::ThisNode => self.beyond_the_end(&resets).await,
                 // The forwarding node has already checked the offsets.
                 Origin::Node => BTreeMap::new(),
             };
@@ -138,7 +130,8 @@ impl Session {
             let results =
                 asked.into_iter().enumerate().filter_map(|(place, reset)| match refusals.get(&place) {
                     Some(error) => {
-                        let (topic, partition, error) = (reset.topic, reset.partition, Some(error.clone()));
+                        let (topic, partition, error) =
+                            (reset.topic, reset.partition, Some(detail(error.clone())));
                         Some(v1::GroupOffsetResult { topic, partition, error })
                     }
                     None => set.next(),
@@ -154,8 +147,7 @@ impl Session {
     ) -> Result<v1::ResetOffsetsResponse, BrokerError> {
         self.ensure_shards().await?;
         let here = || self.set_offsets_here(group.clone(), request.clone());
-        let there = |mut client: Client, request| async move { client.reset_offsets(request).await };
-        Ok(self.coordinate(GroupCall::new(&group, Effect::Once, &request), here, there).await?.0)
+        Ok(self.coordinate(GroupCall::new(&group, Effect::Once, &request), here).await?.0)
     }
 
     async fn set_offsets_here(
@@ -163,11 +155,7 @@ impl Session {
         group: GroupName,
         request: v1::ResetOffsetsRequest,
     ) -> Result<v1::ResetOffsetsResponse, BrokerError> {
-        let resets = request.offsets.into_iter().map(|reset| {
-            let partition = partition_ref(reset.topic, &reset.topic_id, reset.partition)?;
-            Ok((partition, offset(reset.offset)?))
-        });
-        let resets = resets.collect::<Result<Vec<_>, BrokerError>>()?;
+        let resets = read_resets(request.offsets)?;
         let named: Vec<_> = resets.iter().map(|(partition, _)| named(partition)).collect();
         let results = named.into_iter().zip(self.broker.groups().reset_offsets(group, resets).await?);
         let results = results.map(|(named, result)| convert::offset_result(named, result)).collect();
@@ -176,34 +164,22 @@ impl Session {
 
     /// Returns an error for each offset above the high watermark, and for each partition whose leader does not
     /// respond. The keys are indexes into `resets`. All other errors are left to the coordinator.
-    pub(crate) async fn beyond_the_end(&self, resets: &[v1::OffsetReset]) -> BTreeMap<usize, v1::ErrorDetail> {
-        let mut topics: BTreeMap<(&str, &str), Vec<usize>> = BTreeMap::new();
-        for (place, reset) in resets.iter().enumerate() {
-            topics.entry((&reset.topic, &reset.topic_id)).or_default().push(place);
+    pub(crate) async fn beyond_the_end(
+        &self,
+        resets: &[(PartitionRef, Offset)],
+    ) -> BTreeMap<usize, BrokerError> {
+        let mut topics = BTreeMap::<_, Vec<usize>>::new();
+        for (place, (PartitionRef { topic, .. }, _)) in resets.iter().enumerate() {
+            topics.entry((&topic.name, topic.id)).or_default().push(place);
         }
-        let asked = topics.into_iter().map(|((topic, topic_id), places)| async move {
-            let latest = Query::Place(v1::OffsetPlace::Latest.into());
-            let query =
-                |place: &usize| v1::OffsetQuery { partition: resets[*place].partition, query: Some(latest) };
-            let request = v1::ListOffsetsRequest {
-                topic: topic.to_owned(),
-                topic_id: topic_id.to_owned(),
-                queries: places.iter().map(query).collect(),
-            };
-            let listing = list_offsets(&self.broker, &self.forwarding, self.origin, request);
-            let listed = match timeout(LEADERS_TIMEOUT, listing).await {
-                Ok(Ok(listed)) => listed.results,
-                Ok(Err(_)) => Vec::new(),
-                Err(_) => {
-                    let message =
-                        "the partition's leader did not report its high watermark in time; nothing was changed";
-                    let silent = detail(BrokerError::new(ErrorCode::Unavailable, message));
-                    return places.into_iter().map(|place| (place, silent.clone())).collect::<Vec<_>>();
-                }
-            };
-            let refused =
-                |(place, end): (usize, v1::OffsetResult)| Some((place, refusal(&resets[place], end)?));
-            places.into_iter().zip(listed).filter_map(refused).collect()
+        let asked = topics.into_iter().map(|((name, id), places)| async move {
+            let lookup = |place: &usize| OffsetLookup::new(resets[*place].0.index, OffsetQuery::LastStable);
+            let lookups: Vec<_> = places.iter().map(lookup).collect();
+            let listed =
+                self.leader_calls().list_offsets_briefly(&TopicRef { name: name.clone(), id }, &lookups).await;
+            let ends = listed.unwrap_or_else(|error| vec![Err(error); places.len()]);
+            let refused = |(place, end): (usize, _)| Some((place, refusal(&resets[place], end)?));
+            places.into_iter().zip(ends).filter_map(refused).collect::<Vec<_>>()
         });
         join_all(asked).await.into_iter().flatten().gather()
     }
@@ -217,9 +193,8 @@ impl Session {
             request.authorize(self)?;
             let group = convert::group(&request.group)?;
             let here = || self.delete_offsets_here(group.clone(), request.clone());
-            let there = |mut client: Client, request| async move { client.delete_offsets(request).await };
             // A group goes with its last offset, and a second call would not find it.
-            Ok(self.coordinate(GroupCall::new(&group, Effect::Once, &request), here, there).await?.0)
+            Ok(self.coordinate(GroupCall::new(&group, Effect::Once, &request), here).await?.0)
         })
     }
 
@@ -241,22 +216,29 @@ impl Session {
 
 /// Checks an offset against the high watermark of its partition. Returns the error if the offset must be
 /// rejected.
-fn refusal(reset: &v1::OffsetReset, end: v1::OffsetResult) -> Option<v1::ErrorDetail> {
-    match end.result? {
-        offset_result::Result::Found(found) => {
-            let end = found.log_ends().high_watermark.offset().0;
-            if reset.offset <= end {
-                return None;
-            }
-            let message = format!(
-                "offset {} is beyond the end of the log, which is {end}; the group's offset stays as it is",
-                reset.offset
-            );
-            let error = BrokerError::new(ErrorCode::OffsetOutOfRange, message).with_topic(&reset.topic);
-            Some(detail(error.with_partition(PartitionIndex(reset.partition))))
-        }
-        offset_result::Result::Error(error) => Some(error).filter(|error| error.retriable),
-    }
+fn refusal(
+    (partition, offset): &(PartitionRef, Offset),
+    end: Result<FoundOffset, BrokerError>,
+) -> Option<BrokerError> {
+    let end = match end {
+        Ok(found) => found.ends?.high_watermark.offset(),
+        Err(error) => return Some(error).filter(|error| error.code.is_retriable()),
+    };
+    (*offset > end).then(|| {
+        let message = format!(
+            "offset {offset} is beyond the end of the log, which is {end}; the group's offset stays as it is"
+        );
+        BrokerError::new(ErrorCode::OffsetOutOfRange, message)
+            .with_topic(&partition.topic.name)
+            .with_partition(partition.index)
+    })
+}
+
+fn read_resets(resets: Vec<v1::OffsetReset>) -> Result<Vec<(PartitionRef, Offset)>, BrokerError> {
+    let read = |reset: v1::OffsetReset| {
+        Ok((partition_ref(reset.topic, &reset.topic_id, reset.partition)?, offset(reset.offset)?))
+    };
+    resets.into_iter().map(read).collect()
 }
 
 fn new_offset(commit: v1::OffsetCommit) -> Result<NewOffset, BrokerError> {

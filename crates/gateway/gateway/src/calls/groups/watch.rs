@@ -64,8 +64,8 @@ impl Session {
         for mut group in active {
             for partition in &mut group.partitions {
                 add_lag(partition, &bounds);
-                if let Some(Ok((_, end))) = bounds.get(&(partition.topic_id.clone(), partition.partition)) {
-                    partition.lag = partition.lag.map(|lag| lag.saturating_sub(out_of_reach(end.log_ends())));
+                if let Some(Ok((_, ends))) = bounds.get(&(partition.topic_id.clone(), partition.partition)) {
+                    partition.lag = partition.lag.map(|lag| lag.saturating_sub(out_of_reach(*ends)));
                 }
             }
             self.stalls.lock().observe(&group, Instant::now());

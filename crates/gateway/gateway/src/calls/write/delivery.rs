@@ -2,26 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::join_all;
 use highwater_broker::{BrokerError, BytesPermit, LeaderHint, WriteTarget};
-use highwater_proto::internal::v1::{AppendBatchesRequest, PartitionBatch};
 use highwater_types::limits::{BATCH_BYTES_MAX, ELECTION_PATIENCE_LONG};
-use highwater_types::{ErrorCode, Offset};
-use tokio::time::{Instant, sleep};
+use highwater_types::{ErrorCode, Offset, PartitionIndex};
+use tokio::time::Instant;
 
-use super::append_batches::{append_at, append_here};
 use super::is_unknown_topic;
-use crate::Session;
-use crate::forward::{Origin, missing_result, split_by_leader};
-use crate::leader_calls::Effect;
-use crate::leader_calls::{LeaderCalls, Place, after};
+use crate::forward::{missing_result, split_by_leader};
+use crate::leader_calls::{BatchTerms, Effect, LeaderCalls, Place, after};
 
-/// A transfer of leadership takes a few milliseconds.
-const PAUSE_MIN: Duration = Duration::from_millis(10);
-/// A new leader is not kept waiting for longer.
-const PAUSE_MAX: Duration = Duration::from_millis(250);
+pub(super) type PartitionBatch = (PartitionIndex, Bytes);
 
 /// The batches that are sent again after a passing failure.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,10 +27,9 @@ pub(super) enum Retry {
 }
 
 pub(super) struct Delivery<'a> {
-    pub(super) session: &'a Session,
+    pub(super) calls: LeaderCalls<'a>,
     pub(super) target: &'a WriteTarget,
-    /// Has no batches.
-    pub(super) envelope: AppendBatchesRequest,
+    pub(super) terms: &'a BatchTerms,
     pub(super) retry: Retry,
     pub(super) memory: &'a Arc<BytesPermit>,
 }
@@ -56,12 +48,12 @@ impl Delivery<'_> {
         mut batches: Vec<PartitionBatch>,
     ) -> (BTreeMap<u32, Offset>, Option<BrokerError>) {
         let (mut offsets, mut errors) = (BTreeMap::new(), BTreeMap::<u32, BrokerError>::new());
-        let (until, mut pause) = (Instant::now() + ELECTION_PATIENCE_LONG, PAUSE_MIN);
+        let mut patience = self.calls.patience_until(Instant::now() + ELECTION_PATIENCE_LONG);
         loop {
             let parts = self.split(&std::mem::take(&mut batches));
             let sent: Vec<_> = parts.into_iter().map(|part| self.send(part)).collect();
             for (batch, outcome) in join_all(sent).await.into_iter().flatten() {
-                let partition = batch.partition;
+                let (PartitionIndex(partition), _) = batch;
                 let earlier = errors.remove(&partition);
                 match outcome {
                     Ok(offset) => _ = offsets.insert(partition, offset),
@@ -75,12 +67,10 @@ impl Delivery<'_> {
                     }
                 }
             }
-            if batches.is_empty() || Instant::now() >= until || self.session.broker.partitions().is_stopping() {
+            if batches.is_empty() || !patience.pause().await {
                 // An unknown outcome matters most, because any other error would say that its records are not stored.
                 return (offsets, errors.into_values().min_by_key(|error| error.code != ErrorCode::Timeout));
             }
-            sleep(pause).await;
-            pause = PAUSE_MAX.min(pause * 2);
         }
     }
 
@@ -108,42 +98,30 @@ impl Delivery<'_> {
     }
 
     fn split(&self, batches: &[PartitionBatch]) -> Vec<Part> {
+        let leaders = batches.iter().map(|(index, _)| self.calls.partition_leader(self.target.name(), index.0));
         let mut parts = Vec::new();
-        for led in split_by_leader(batches.iter().map(|batch| self.leader_of(batch))) {
+        for led in split_by_leader(leaders) {
             let (mut together, mut bytes) = (Vec::new(), 0);
-            for batch in led.indexes.iter().map(|index| &batches[*index]) {
-                let fits = bytes + batch.batch.len() <= BATCH_BYTES_MAX;
+            for (partition, batch) in led.indexes.iter().map(|index| &batches[*index]) {
+                let fits = bytes + batch.len() <= BATCH_BYTES_MAX;
                 if !fits && !together.is_empty() {
                     parts.push(Part { leader: led.leader.clone(), batches: std::mem::take(&mut together) });
                     bytes = 0;
                 }
-                bytes += batch.batch.len();
-                together.push(batch.clone());
+                bytes += batch.len();
+                together.push((*partition, batch.clone()));
             }
             parts.push(Part { leader: led.leader, batches: together });
         }
         parts
     }
 
-    fn leader_calls(&self) -> LeaderCalls<'_> {
-        LeaderCalls::new(&self.session.broker, Origin::ThisNode)
-    }
-
-    fn leader_of(&self, batch: &PartitionBatch) -> Option<LeaderHint> {
-        self.leader_calls().partition_leader(self.target.name(), batch.partition)
-    }
-
     async fn send(&self, part: Part) -> Vec<(PartitionBatch, Result<Offset, BrokerError>)> {
-        let request = AppendBatchesRequest { batches: part.batches.clone(), ..self.envelope.clone() };
-        let outcomes = match &part.leader {
-            None => append_here(&self.session.broker, request, self.memory).await,
-            Some(leader) => {
-                let place = Place::Partition(self.target.name(), part.batches[0].partition);
-                let effect = if self.retry == Retry::AlsoUnknown { Effect::Idempotent } else { Effect::Once };
-                let call = append_at(&self.session.forwarding, leader, request);
-                self.leader_calls().while_leading(place, Some(leader), effect, call).await
-            }
-        };
+        let (first, _) = &part.batches[0];
+        let effect = if self.retry == Retry::AlsoUnknown { Effect::Idempotent } else { Effect::Once };
+        let call = self.calls.append_batches(part.leader.as_ref(), self.terms, &part.batches, self.memory);
+        let place = Place::Partition(self.target.name(), first.0);
+        let outcomes = self.calls.while_leading(place, part.leader.as_ref(), effect, call).await;
         let mut outcomes = outcomes.unwrap_or_else(|error| vec![Err(error); part.batches.len()]);
         outcomes.resize_with(part.batches.len(), || Err(missing_result()));
         part.batches.into_iter().zip(outcomes).collect()

@@ -5,18 +5,19 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use highwater_broker::{BrokerError, Condition, PendingCheck, WriteTarget};
-use highwater_proto::internal::v1::{AppendBatchesRequest, PartitionBatch};
+use highwater_broker::{BrokerError, Condition, PendingCheck, TopicRef, WriteTarget};
 use highwater_proto::v1;
 use highwater_records::{BatchBuilder, Header, RecordsError, partition_for_key};
 use highwater_types::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
+use super::Resend;
 use super::append_batches::condition;
-use super::delivery::{Delivery, Retry};
+use super::delivery::{Delivery, PartitionBatch, Retry};
 use super::partition_batches::PartitionBatches;
 use super::token::Token;
-use super::{Resend, sized};
 use crate::calls::added_partitions::only_partition_of;
+use crate::compute::sized;
+use crate::leader_calls::BatchTerms;
 use crate::{Session, convert};
 
 /// Each split costs memory and a round of replication. This is enough for 4 MiB in batches of 1 KiB.
@@ -161,18 +162,17 @@ impl TopicWrite {
                 (Resend::WholeRequest, None) => Retry::Unwritten,
                 (Resend::MissingRecords, None) => Retry::Never,
             };
-            let envelope = AppendBatchesRequest {
-                topic: self.target.name().to_owned(),
-                topic_id: self.target.id().to_string(),
-                transactional_id: self.transaction.take().unwrap_or_default().transactional_id,
-                expected_offset: self.condition.map(|condition| condition.offset().0),
-                per_key: matches!(self.condition, Some(Condition::KeysUnchangedSince(_))),
-                batches: Vec::new(),
+            let terms = &BatchTerms {
+                topic: TopicRef { name: self.target.name().to_owned(), id: Some(self.target.id()) },
+                condition: self.condition,
+                transaction: convert::in_transaction(
+                    self.transaction.take().unwrap_or_default().transactional_id,
+                ),
             };
             let (mut offsets, mut result) = (BTreeMap::<u32, Vec<_>>::new(), Ok(next_token));
             for Round { batches, record_counts } in rounds {
-                let (session, target, envelope) = (&self.session, &self.target, envelope.clone());
-                let delivery = Delivery { session, target, envelope, retry, memory: &memory };
+                let calls = self.session.leader_calls();
+                let delivery = Delivery { calls, target: &self.target, terms, retry, memory: &memory };
                 let (base_offsets, error) = delivery.run(batches).await;
                 for (partition, base) in base_offsets {
                     let end = base.plus(record_counts[&partition].into());
@@ -248,7 +248,7 @@ impl TopicWrite {
                     sequence = sequence.plus(batch.record_count());
                 }
                 round.record_counts.insert(partition, batch.record_count());
-                round.batches.push(PartitionBatch { partition, batch: batch.into_bytes() });
+                round.batches.push((PartitionIndex(partition), batch.into_bytes()));
             }
         }
         Ok(Built { rounds, checks })
