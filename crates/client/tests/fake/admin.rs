@@ -1,9 +1,10 @@
 //! Fake implementation of the `AdminService`. Every topic name except "missing" refers to the node's only
 //! topic.
 
-use highwater_proto::v1;
-use highwater_proto::v1::admin_service_server::AdminService;
+use std::any::Any;
+
 use highwater_proto::v1::*;
+use highwater_proto::{Served, Serves, UnaryCall};
 use highwater_types::ErrorCode;
 use tonic::{Request, Response, Status};
 
@@ -11,12 +12,32 @@ use super::FakeNode;
 
 type Answer<T> = Result<Response<T>, Status>;
 
-fn not_here<T>() -> Answer<T> {
-    Err(Status::unimplemented("the fake node has no such call"))
+impl<R: UnaryCall> Serves<R> for FakeNode {
+    fn serve(&self, request: Request<R>) -> Served<'_, R> {
+        Box::pin(async move {
+            match R::NAME {
+                "DescribeTopics" => {
+                    self.describe_topics(request.map(cast)).await.map(|answer| answer.map(cast))
+                }
+                "CreateTopic" => self.create_topic(request.map(cast)).await.map(|answer| answer.map(cast)),
+                "ListTopics" => self.list_topics(request.map(cast)).await.map(|answer| answer.map(cast)),
+                "DeleteTopic" => self.delete_topic(request.map(cast)).await.map(|answer| answer.map(cast)),
+                "DeleteRecords" => self.delete_records(request.map(cast)).await.map(|answer| answer.map(cast)),
+                "DescribeCluster" => {
+                    self.describe_cluster(request.map(cast)).await.map(|answer| answer.map(cast))
+                }
+                _ => Err(Status::unimplemented("the fake node has no such call")),
+            }
+        })
+    }
 }
 
-#[tonic::async_trait]
-impl AdminService for FakeNode {
+/// Both types are the same, but the compiler cannot tell from the name of a call.
+fn cast<From: Any, To: Any>(message: From) -> To {
+    *(Box::new(message) as Box<dyn Any>).downcast().unwrap()
+}
+
+impl FakeNode {
     async fn describe_topics(&self, request: Request<DescribeTopicsRequest>) -> Answer<DescribeTopicsResponse> {
         self.until_not_silent().await;
         let mut state = self.state();
@@ -70,17 +91,6 @@ impl AdminService for FakeNode {
         Ok(Response::new(ListTopicsResponse { topics, next_page_token: next.to_owned(), metadata_version: 1 }))
     }
 
-    async fn alter_topic_configs(
-        &self,
-        _: Request<AlterTopicConfigsRequest>,
-    ) -> Answer<AlterTopicConfigsResponse> {
-        not_here()
-    }
-
-    async fn add_partitions(&self, _: Request<AddPartitionsRequest>) -> Answer<AddPartitionsResponse> {
-        not_here()
-    }
-
     async fn delete_topic(&self, request: Request<DeleteTopicRequest>) -> Answer<DeleteTopicResponse> {
         let topic = request.into_inner().topic;
         Err(ErrorDetail::new(ErrorCode::UnknownTopicOrPartition, "no such topic")
@@ -116,122 +126,5 @@ impl AdminService for FakeNode {
             answering_node_id: self.id,
             ..DescribeClusterResponse::default()
         }))
-    }
-
-    async fn get_cluster_status(
-        &self,
-        _: Request<GetClusterStatusRequest>,
-    ) -> Answer<GetClusterStatusResponse> {
-        not_here()
-    }
-
-    async fn describe_node(&self, _: Request<DescribeNodeRequest>) -> Answer<DescribeNodeResponse> {
-        not_here()
-    }
-
-    async fn set_node_mode(&self, _: Request<SetNodeModeRequest>) -> Answer<SetNodeModeResponse> {
-        not_here()
-    }
-
-    async fn remove_node(&self, _: Request<RemoveNodeRequest>) -> Answer<RemoveNodeResponse> {
-        not_here()
-    }
-
-    async fn list_deleted_topics(
-        &self,
-        _: Request<v1::ListDeletedTopicsRequest>,
-    ) -> Answer<v1::ListDeletedTopicsResponse> {
-        not_here()
-    }
-
-    async fn erase_key(&self, _: Request<v1::EraseKeyRequest>) -> Answer<v1::EraseKeyResponse> {
-        not_here()
-    }
-
-    async fn compact_partition(
-        &self,
-        _: Request<v1::CompactPartitionRequest>,
-    ) -> Answer<v1::CompactPartitionResponse> {
-        not_here()
-    }
-
-    async fn describe_compaction(
-        &self,
-        _: Request<v1::DescribeCompactionRequest>,
-    ) -> Answer<v1::DescribeCompactionResponse> {
-        not_here()
-    }
-
-    async fn undelete_topic(&self, _: Request<v1::UndeleteTopicRequest>) -> Answer<v1::UndeleteTopicResponse> {
-        not_here()
-    }
-
-    async fn unpin_partitions(
-        &self,
-        _: Request<v1::UnpinPartitionsRequest>,
-    ) -> Answer<v1::UnpinPartitionsResponse> {
-        not_here()
-    }
-
-    async fn prepare_stop(&self, _: Request<v1::PrepareStopRequest>) -> Answer<v1::PrepareStopResponse> {
-        not_here()
-    }
-
-    async fn advertise(&self, _: Request<v1::AdvertiseRequest>) -> Answer<v1::AdvertiseResponse> {
-        not_here()
-    }
-
-    async fn replace_node(&self, _: Request<v1::ReplaceNodeRequest>) -> Answer<v1::ReplaceNodeResponse> {
-        not_here()
-    }
-
-    async fn describe_cluster_settings(
-        &self,
-        _: Request<v1::DescribeClusterSettingsRequest>,
-    ) -> Answer<v1::DescribeClusterSettingsResponse> {
-        not_here()
-    }
-
-    async fn alter_cluster_settings(
-        &self,
-        _: Request<v1::AlterClusterSettingsRequest>,
-    ) -> Answer<v1::AlterClusterSettingsResponse> {
-        not_here()
-    }
-
-    async fn transfer_leader(&self, _: Request<TransferLeaderRequest>) -> Answer<TransferLeaderResponse> {
-        not_here()
-    }
-
-    async fn recover_partition(
-        &self,
-        _: Request<v1::RecoverPartitionRequest>,
-    ) -> Answer<v1::RecoverPartitionResponse> {
-        not_here()
-    }
-
-    async fn plan_reassignment(&self, _: Request<PlanReassignmentRequest>) -> Answer<PlanReassignmentResponse> {
-        not_here()
-    }
-
-    async fn apply_reassignment(
-        &self,
-        _: Request<ApplyReassignmentRequest>,
-    ) -> Answer<ApplyReassignmentResponse> {
-        not_here()
-    }
-
-    async fn list_reassignments(
-        &self,
-        _: Request<ListReassignmentsRequest>,
-    ) -> Answer<ListReassignmentsResponse> {
-        not_here()
-    }
-
-    async fn cancel_reassignments(
-        &self,
-        _: Request<CancelReassignmentsRequest>,
-    ) -> Answer<CancelReassignmentsResponse> {
-        not_here()
     }
 }

@@ -197,7 +197,7 @@ impl FakeNode {
         Server::builder()
             .add_service(LogServiceServer::new(self.clone()))
             .add_service(GroupServiceServer::new(self.clone()))
-            .add_service(AdminServiceServer::new(self.clone()))
+            .add_service(AdminServiceServer::new(highwater_proto::Dispatch(self.clone())))
     }
 
     /// Returns the values in a partition, in order.

@@ -16,7 +16,7 @@ use crate::{internal, v1};
 /// The request of a unary method.
 pub trait UnaryCall: Message + Default + Clone + 'static {
     /// What the method returns.
-    type Response: Message + Default + 'static;
+    type Response: Message + Default + Clone + 'static;
     /// The method's name, such as `CreateTopic`.
     const NAME: &'static str;
     /// The method's path in HTTP/2.

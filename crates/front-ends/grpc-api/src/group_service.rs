@@ -5,8 +5,8 @@ use std::sync::Arc;
 use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::inbound_body::RequestAborted;
 use highwater_listener::connection::ConnectionInfo;
-use highwater_proto::v1;
 use highwater_proto::v1::group_service_server::GroupService;
+use highwater_proto::{Serves as _, v1};
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
@@ -124,14 +124,13 @@ impl GroupService for Api {
         &self,
         request: Request<v1::DeleteGroupRequest>,
     ) -> Result<Response<v1::DeleteGroupResponse>, Status> {
-        self.session(&request).delete_group(request.into_inner()).await.map(Response::new).map_err(status)
+        self.serve(request).await
     }
 
     async fn remove_group_member(
         &self,
         request: Request<v1::RemoveGroupMemberRequest>,
     ) -> Result<Response<v1::RemoveGroupMemberResponse>, Status> {
-        let session = self.session(&request);
-        session.remove_group_member(request.into_inner()).await.map(Response::new).map_err(status)
+        self.serve(request).await
     }
 }

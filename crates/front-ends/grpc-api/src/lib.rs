@@ -3,9 +3,7 @@
 //! This crate translates calls for a session, and limits the resources available to clients. It never makes decisions about
 //! data. The node passes in the services for other nodes, which share the server and its layers.
 
-mod access_service;
-mod admin_service;
-mod backup_service;
+mod admin_calls;
 mod call_layer;
 mod commit_stream;
 mod date_header;
@@ -42,7 +40,6 @@ use highwater_listener::silent_clients::{FROZEN_AFTER, PING_AFTER};
 use highwater_listener::{Budgets, ClientConnection};
 use highwater_management::Management;
 use highwater_monitor::Monitor;
-use highwater_proto::DESCRIPTORS;
 use highwater_proto::internal::v1::forward_service_server::ForwardServiceServer;
 use highwater_proto::v1::access_service_server::AccessServiceServer;
 use highwater_proto::v1::admin_service_server::AdminServiceServer;
@@ -57,6 +54,7 @@ use highwater_proto::v1::record_service_server::RecordServiceServer;
 use highwater_proto::v1::schema_service_server::SchemaServiceServer;
 use highwater_proto::v1::transaction_service_server::TransactionServiceServer;
 use highwater_proto::v1::work_service_server::WorkServiceServer;
+use highwater_proto::{DESCRIPTORS, Dispatch};
 use highwater_queues::QueueEngine;
 use highwater_readers::{ReadSession, Readers};
 use highwater_registry::Registry;
@@ -156,9 +154,9 @@ impl Api {
             .add_service(grpc_server!(MonitorServiceServer, self.clone()))
             .add_service(grpc_server!(TransactionServiceServer, self.clone()))
             .add_service(grpc_server!(SchemaServiceServer, self.clone()))
-            .add_service(grpc_server!(BackupServiceServer, self.clone()))
-            .add_service(grpc_server!(AccessServiceServer, self.clone()))
-            .add_service(grpc_server!(AdminServiceServer, self.clone()))
+            .add_service(grpc_server!(BackupServiceServer, Dispatch(self.clone())))
+            .add_service(grpc_server!(AccessServiceServer, Dispatch(self.clone())))
+            .add_service(grpc_server!(AdminServiceServer, Dispatch(self.clone())))
     }
 
     /// Opens a session for the sender of a call, whom the login layer has identified.

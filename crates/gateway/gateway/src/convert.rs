@@ -2,6 +2,7 @@
 //! messages (for example, those with a missing field or an invalid UUID). The broker performs all other
 //! checks.
 
+pub(crate) mod access;
 pub mod broker_error;
 pub mod encoded_records;
 pub mod node_report;

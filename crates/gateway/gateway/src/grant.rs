@@ -3,7 +3,6 @@
 //!
 //! A grant acts on this node, and forwards nothing but changes to the metadata.
 
-mod backups;
 mod cluster;
 mod groups;
 mod topics;
@@ -74,7 +73,7 @@ impl Session {
         self.rights.check(to::DeleteTopic, name).map(|()| self.granted(name))
     }
 
-    fn granted<A>(&self, name: &str) -> Grant<'_, A> {
+    pub(crate) fn granted<A>(&self, name: &str) -> Grant<'_, A> {
         Grant { session: self, name: name.to_owned(), action: PhantomData }
     }
 }
@@ -85,7 +84,7 @@ impl<'a, A> Grant<'a, A> {
         &self.name
     }
 
-    fn broker(&self) -> &'a Broker {
+    pub(crate) fn broker(&self) -> &'a Broker {
         &self.session.broker
     }
 

@@ -4,8 +4,8 @@
 //! ```text
 //! front end ─▶ Gateway ─▶ Session ─┬─▶ Grant ─────────────────────────────▶ broker
 //!                 │                ├─▶ local_partitions ──────────────────▶ broker
-//!                 └─▶ access       └─▶ calls ─┬───────────────────────────▶ broker
-//!                     (logins)                └─▶ forward ─▶ the leader's gateway
+//!                 └─▶ access       └─▶ calls, admin ─▶ leader_calls ─┬────▶ broker
+//!                     (logins)                                       └─▶ forward ─▶ the leader's gateway
 //! ```
 //!
 //! Invariant: no public function returns the broker or one of its components. A front end does not depend on that
@@ -13,6 +13,7 @@
 
 pub mod access;
 mod accounts;
+pub mod admin;
 mod browser_logins;
 pub mod calls;
 mod cluster_view;
@@ -40,18 +41,15 @@ pub use cluster_view::ClusterView;
 pub use gateway::Gateway;
 pub use grant::{Addition, Grant};
 pub use highwater_broker::{
-    AccessRecords, ActiveProducer, AddPartitions, AddedPartitions, AlterTopic, BackupStatus, BrokerError,
-    ByteBudget, BytesPermit, ChangedDefaults, ClientConnection, ClusterStatus, CommitOffsets, CreateTopic,
-    CreatedTopic, DeleteRecords, EndWatch, EndWatcher, Fetch, FetchPartition, FetchedOffset, FirstSequence,
-    FoundOffset, GroupDescription, GroupSummary, Heartbeat, InTransaction, Isolation, KafkaBroker,
-    KafkaListener, LeaderHint, ListTopics, MetadataQuorum, MetadataReplica, MovingPartition, NewOffset,
-    NodeDescription, NodeMode, NodeStatus, OffsetLookup, OffsetQuery, OffsetReader, OutboundBudget,
-    OutboundBytes, PartitionDescription, PartitionProblem, PartitionRef, PendingProduce, PlannedMove,
-    PlannedReassignment, PointChoice, PointKind, PreferredElection, ProduceData, Produced, QueueError,
-    ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize,
-    ReplyMailbox, RestoreMode, RestoreTopic, Restored, SettingChanges, SettingsRecords, SettingsScope,
-    ShareProgress, StartAt, StopCheck, StopProgress, StuckPartition, Submission, TopicDescription, TopicRef,
-    TopicSummary,
+    AccessRecords, ActiveProducer, AddPartitions, AlterTopic, BackupStatus, BrokerError, ByteBudget,
+    BytesPermit, ChangedDefaults, ClientConnection, ClusterStatus, CommitOffsets, CreateTopic, CreatedTopic,
+    DeleteRecords, EndWatch, EndWatcher, Fetch, FetchPartition, FetchedOffset, FirstSequence, FoundOffset,
+    GroupDescription, GroupSummary, Heartbeat, InTransaction, Isolation, KafkaBroker, KafkaListener,
+    LeaderHint, ListTopics, MetadataQuorum, MetadataReplica, MovingPartition, NewOffset, NodeMode, NodeStatus,
+    OffsetLookup, OffsetQuery, OffsetReader, OutboundBudget, OutboundBytes, PartitionDescription,
+    PartitionProblem, PartitionRef, PendingProduce, PreferredElection, Produced, QueueError, RemoveNode,
+    ReplicaSize, ReplyMailbox, RestoreTopic, Restored, SettingChanges, SettingsRecords, SettingsScope,
+    ShareProgress, StartAt, StopCheck, Submission, TopicDescription, TopicRef,
 };
 pub use local_partitions::{FetchTurn, PartitionRead, PartitionWriter, TopicWriter};
 pub use message_limit::MessageLimit;

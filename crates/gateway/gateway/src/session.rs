@@ -92,7 +92,7 @@ impl Session {
     }
 
     /// Returns the visible topics that were deleted and can be brought back.
-    pub fn restorable_topics(&self) -> Vec<RestorableTopic> {
+    pub(crate) fn restorable_topics(&self) -> Vec<RestorableTopic> {
         let mut topics = self.broker.topics().restorable();
         topics.retain(|topic| self.rights.lists_topic(&topic.name));
         topics

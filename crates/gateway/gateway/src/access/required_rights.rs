@@ -60,7 +60,7 @@ macro_rules! actions {
         pub mod to {
             $(
                 #[doc = concat!("Needs `", stringify!($operation), "` on the `", stringify!($kind), "`.")]
-                #[derive(Debug, Clone, Copy)]
+                #[derive(Debug, Clone, Copy, Default)]
                 pub struct $action;
             )*
         }

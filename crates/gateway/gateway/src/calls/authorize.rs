@@ -13,7 +13,7 @@ pub trait Authorize {
 
 impl Session {
     /// Checks an action on a topic that a request specifies by name or id.
-    fn require_topic(&self, action: impl Action, name: &str, id: &str) -> Result<(), BrokerError> {
+    pub(crate) fn require_topic(&self, action: impl Action, name: &str, id: &str) -> Result<(), BrokerError> {
         if self.rights.is_unrestricted() {
             return Ok(());
         }
@@ -61,11 +61,6 @@ authorize! {
     FetchRequest: Consume each partitions;
     SubscribeStart: Consume topic;
     ListOffsetsRequest: DescribeTopic topic;
-    DescribeTopicsRequest: DescribeTopic names names;
-    DeleteRecordsRequest: DeleteRecords topic;
-    EraseKeyRequest: DeleteRecords topic;
-    CompactPartitionRequest: DeleteRecords topic;
-    DescribeCompactionRequest: DescribeTopic topic;
 
     JoinGroupRequest: JoinGroup group, Consume names topics;
     HeartbeatRequest: JoinGroup group, Consume names topics;
@@ -77,5 +72,4 @@ authorize! {
     FetchOffsetsRequest: DescribeGroup group, DescribeTopic each topics;
     DeleteOffsetsRequest: DeleteOffsets group, Consume each topics;
     DescribeGroupRequest: DescribeGroup group;
-    DeleteGroupRequest: DeleteGroup group;
 }

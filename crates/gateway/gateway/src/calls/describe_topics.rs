@@ -10,7 +10,6 @@ use highwater_proto::v1;
 use highwater_proto::v1::describe_topics_result::Result as Described;
 use highwater_types::{ErrorCode, Gather as _, NodeId, limits};
 
-use super::authorize::Authorize as _;
 use crate::Session;
 use crate::convert::broker_error::detail;
 use crate::convert::topic_description::description;
@@ -36,13 +35,12 @@ struct NodeQuery {
 type NodeAnswer = Result<BTreeMap<(String, u32), v1::PartitionDescription>, BrokerError>;
 
 impl Session {
-    /// Describes topics. If the request includes offsets, asks the nodes that have their replicas.
-    pub fn describe_topics(
+    /// Describes topics for a sender who has that right. If the request includes offsets, asks the nodes that have their replicas.
+    pub(crate) fn describe_topics(
         &self,
         request: v1::DescribeTopicsRequest,
     ) -> BoxFuture<'_, Result<v1::DescribeTopicsResponse, BrokerError>> {
         Box::pin(async move {
-            request.authorize(self)?;
             let (asked, max) = (request.names.len(), limits::TOPICS_PER_PAGE_MAX);
             if asked == 0 || asked > max {
                 let message = format!("the request has {asked} names; it must have 1 to {max}");

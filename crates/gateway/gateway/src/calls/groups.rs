@@ -16,13 +16,11 @@ mod watch;
 
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
 use highwater_access::Resource;
 use highwater_broker::{BrokerError, LeaderHint};
 use highwater_consumer_groups::GroupName;
-use highwater_proto::{UnaryCall, v1};
+use highwater_proto::UnaryCall;
 
-use super::authorize::Authorize as _;
 use crate::Session;
 use crate::forward::Origin;
 use crate::leader_calls::{Effect, Place};
@@ -70,22 +68,6 @@ impl Session {
             self.broker.groups().ensure_shards().await?;
         }
         Ok(())
-    }
-
-    /// Deletes a group and its offsets.
-    pub fn delete_group(
-        &self,
-        request: v1::DeleteGroupRequest,
-    ) -> BoxFuture<'_, Result<v1::DeleteGroupResponse, BrokerError>> {
-        Box::pin(async move {
-            request.authorize(self)?;
-            let group = &convert::group(&request.group)?;
-            let here = || async move {
-                self.broker.groups().delete(group.clone()).await.map(|()| v1::DeleteGroupResponse {})
-            };
-            let deleted = self.coordinate(GroupCall::new(group, Effect::Once, &request), here).await;
-            Ok(deleted.inspect_err(|error| self.log_kept_group(&request.group, error))?.0)
-        })
     }
 
     pub(crate) fn log_kept_group(&self, name: &str, error: &BrokerError) {

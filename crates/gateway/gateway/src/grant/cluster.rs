@@ -7,14 +7,12 @@ use highwater_access::{
     check_administrators,
 };
 use highwater_broker::{
-    AccessRecords, BrokerError, ClusterStatus, LogDirectory, MetadataQuorum, MovingPartition, NodeDescription,
-    NodeMode, PartitionRef, PlannedReassignment, PreferredElection, ReassignmentGoal, ReassignmentPlan,
-    ReassignmentProgress, Recovery, RemoveNode, SettingChanges, SettingsRecords, SettingsScope, StopProgress,
-    TopicDescription, TopicRef,
+    AccessRecords, BrokerError, LogDirectory, MetadataQuorum, MovingPartition, NodeDescription, PartitionRef,
+    PreferredElection, SettingChanges, SettingsRecords, SettingsScope, TopicDescription, TopicRef,
 };
 use highwater_types::dynamic_settings::{GROUPS_CLAIM, IDENTITY_SETTINGS, SUBJECT_MAPPING, SUPER_USERS};
 use highwater_types::topic_config::ConfigEntry;
-use highwater_types::{ErrorCode, Incarnation, NodeId, Offset, PartitionIndex, TimestampMs, TopicName};
+use highwater_types::{ErrorCode, NodeId, PartitionIndex, TimestampMs, TopicName};
 use tokio::task::spawn_blocking;
 
 use super::Outcome;
@@ -28,12 +26,9 @@ const IDENTITY_SETTING_BYTES_MAX: usize = 16 << 10;
 impl<'a> Grant<'a, to::DescribeCluster> {
     delegate! { admin: Admin =>
         fn moving_partitions() -> Vec<MovingPartition>;
-        async fn cluster_status() -> Result<ClusterStatus, BrokerError>;
         async fn describe_node(node: NodeId) -> Result<NodeDescription, BrokerError>;
         async fn find_metadata_quorum() -> Result<MetadataQuorum, BrokerError>;
         async fn log_directory() -> LogDirectory;
-        async fn plan_reassignment(goal: ReassignmentGoal) -> Result<PlannedReassignment, BrokerError>;
-        async fn list_reassignments() -> (Vec<ReassignmentProgress>, u64);
     }
 
     delegate! { cluster: Cluster =>
@@ -43,23 +38,14 @@ impl<'a> Grant<'a, to::DescribeCluster> {
 
 impl<'a> Grant<'a, to::AlterCluster> {
     delegate! { admin: Admin =>
-        async fn set_node_mode(node: NodeId, mode: NodeMode) -> Result<u64, BrokerError>;
-        async fn prepare_stop() -> StopProgress;
-        async fn remove_node(request: RemoveNode) -> Result<u64, BrokerError>;
-        async fn allow_replacement(node: NodeId, incarnation: Option<Incarnation>) -> Result<u64, BrokerError>;
         async fn log_directory() -> LogDirectory;
-        async fn transfer_leader(partition: &'a PartitionRef, to: NodeId) -> Result<u64, BrokerError>;
-        async fn recover_partition(partition: &'a PartitionRef, accepted: Option<Offset>) -> Result<Recovery, BrokerError>;
         async fn elect_preferred_leader(partition: &'a PartitionRef) -> Result<PreferredElection, BrokerError>;
         async fn assign_replicas(wanted: &'a [(PartitionRef, Vec<NodeId>)]) -> Result<(), BrokerError>;
-        async fn apply_reassignment(plan: ReassignmentPlan, validate_only: bool) -> Result<u64, BrokerError>;
         async fn cancel_reassignments(of: Option<Vec<PartitionRef>>) -> Result<(u64, Vec<PartitionRef>), BrokerError>;
-        async fn unpin(topic: Option<TopicRef>) -> Result<(u64, usize), BrokerError>;
     }
 
     delegate! { cluster: Cluster =>
         fn access() -> Arc<AccessRecords>;
-        async fn advertise_kafka_external(address: String) -> Result<u64, BrokerError>;
     }
 
     /// See [`highwater_broker::Cluster::set_user`].

@@ -175,20 +175,16 @@ fn lag(committed: Option<Offset>, start: Offset, ends: LogEnds) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use highwater_types::{HighWatermark, LastStableOffset};
+
     use super::*;
 
     #[test]
     fn the_lag_counts_existing_records_that_are_not_committed() {
-        let ends = v1::FoundOffset { offset: Some(25), ..Default::default() }.log_ends();
+        let ends = LogEnds::new(LastStableOffset(Offset(25)), HighWatermark(Offset(25)), None);
         assert_eq!(lag(None, Offset(10), ends), 15, "nothing is committed");
         assert_eq!(lag(Some(Offset(20)), Offset(10), ends), 5);
         assert_eq!(lag(Some(Offset(5)), Offset(10), ends), 15, "retention took what was not read");
         assert_eq!(lag(Some(Offset(30)), Offset(10), ends), 0, "what was reset beyond the end");
-    }
-
-    #[test]
-    fn records_behind_an_open_transaction_count_although_an_older_leader_sends_no_high_watermark() {
-        let found = v1::FoundOffset { offset: Some(1), records_end: Some(9), ..Default::default() };
-        assert_eq!(lag(Some(Offset(1)), Offset(0), found.log_ends()), 8);
     }
 }

@@ -1,23 +1,20 @@
-//! `JoinGroup`, `Heartbeat`, `LeaveGroup` and `RemoveGroupMember`.
+//! `JoinGroup`, `Heartbeat` and `LeaveGroup`.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, Heartbeat};
-use highwater_consumer_groups::classic::{ClassicLeave, LeavingMember};
-use highwater_consumer_groups::{
-    Epoch, GroupName, HeartbeatRequest, InstanceId, JoinRequest, Leave, LeaveRequest, MemberId, Revision,
-};
+use highwater_consumer_groups::{Epoch, HeartbeatRequest, JoinRequest, Leave, LeaveRequest, Revision};
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
 use highwater_types::dynamic_settings::CONSUMER_SESSION_TIMEOUT;
 
 use super::{GroupCall, convert};
+use crate::Session;
 use crate::calls::authorize::Authorize as _;
 use crate::convert::broker_error::hint;
 use crate::leader_calls::Effect;
-use crate::{Session, to};
 
 /// A member that crashes blocks its partitions for this long.
 const SESSION_TIMEOUT_MS_MAX: u32 = 24 * 60 * 60 * 1000;
@@ -103,47 +100,6 @@ impl Session {
                 self.broker.groups().leave(leave.clone()).await.map(|()| v1::LeaveGroupResponse {})
             };
             Ok(self.coordinate(GroupCall::new(&leave.group, Effect::Idempotent, &request), here).await?.0)
-        })
-    }
-
-    /// Removes a member of any protocol for an operator.
-    pub fn remove_group_member(
-        &self,
-        request: v1::RemoveGroupMemberRequest,
-    ) -> BoxFuture<'_, Result<v1::RemoveGroupMemberResponse, BrokerError>> {
-        Box::pin(async move {
-            // The usual check would write to the audit log that the group is deleted.
-            self.rights.check(to::DeleteGroup, &request.group)?;
-            let (group, member) = (convert::group(&request.group)?, convert::member(&request.member)?);
-            self.rights
-                .log_change(&format_args!("remove member {:?} of group {:?}", request.member, request.group));
-            let here = || self.remove_member_here(&group, member.clone(), &request);
-            Ok(self.coordinate(GroupCall::new(&group, Effect::Once, &request), here).await?.0)
-        })
-    }
-
-    fn remove_member_here<'a>(
-        &'a self,
-        group: &'a GroupName,
-        member: MemberId,
-        request: &'a v1::RemoveGroupMemberRequest,
-    ) -> BoxFuture<'a, Result<v1::RemoveGroupMemberResponse, BrokerError>> {
-        Box::pin(async move {
-            // Kafka's request to leave also serves for members of the newer protocol.
-            for leaving in [
-                LeavingMember::Member(member, None),
-                LeavingMember::Instance(InstanceId::new(&request.member)?),
-            ] {
-                let leave = ClassicLeave { group: group.clone(), members: vec![leaving] };
-                if self.broker.groups().leave_classic(leave).await?.iter().all(Result::is_ok) {
-                    return Ok(v1::RemoveGroupMemberResponse {});
-                }
-            }
-            let message = format!(
-                "group '{group}' has no member with the id or instance id '{}'; `highwater group describe` lists them",
-                request.member
-            );
-            Err(BrokerError::new(ErrorCode::UnknownMember, message))
         })
     }
 }
