@@ -172,9 +172,11 @@ def test_a_file_saved_on_windows_gives_the_same_result(broker, tmp_path):
     load(broker, installation("windows"))
     expected, saved = load(broker, installation("windows")), tmp_path / "saved.json"
     text = json.dumps(installation("windows"), indent=4, ensure_ascii=False).replace("\n", "\r\n")
-    for encoding in ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"]:
-        saved.write_bytes(text.encode(encoding))
+    for encoding in ["utf-8", "utf-16-le", "utf-16-be"]:
+        saved.write_bytes(f"\ufeff{text}".encode(encoding))
         assert broker.json("rabbitmq import", saved) == expected, encoding
+    saved.write_bytes(text.encode("utf-16-le"))
+    assert "line 1 is not UTF-8" in broker.attempt("rabbitmq import", saved).stderr
     saved.write_bytes(text.encode("cp1252"))
     assert "line 7 is not UTF-8" in broker.attempt("rabbitmq import", saved).stderr
 

@@ -27,4 +27,4 @@ pub use object::{Host, HostLimits, Object, QueueDefinition, User};
 pub use plan::{Change, Outcome, Plan, Step};
 pub use problems::{Problem, Problems};
 pub use report::{Count, Report};
-pub use text::{FILE_BYTES_MAX, INDENTED_FILE_BYTES_MAX, compact, decode_text, parse};
+pub use text::{FILE_BYTES_MAX, INDENTED_FILE_BYTES_MAX, compact, parse};

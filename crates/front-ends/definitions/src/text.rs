@@ -1,8 +1,7 @@
 //! Turns the bytes of a file into JSON, whichever editor or shell has saved it.
 
-use std::borrow::Cow;
-
 use highwater_types::limits::GRPC_REQUEST_BYTES_MAX;
+use highwater_types::text_file;
 use serde_json::Value;
 
 use crate::problems::Problems;
@@ -16,13 +15,13 @@ const CONTAINERS_MAX: usize = 300_000;
 /// Maximum number of their fields and items.
 const VALUES_MAX: usize = 1_500_000;
 
-/// Parses JSON in UTF-8 or UTF-16.
+/// Parses JSON in UTF-8, or in UTF-16 with a byte order mark.
 ///
 /// # Errors
 /// Returns an error with the line and the column, or one that names a limit.
 pub fn parse(bytes: &[u8]) -> Result<Value, Problems> {
     check_size(bytes.len(), INDENTED_FILE_BYTES_MAX)?;
-    let text = decode_text(bytes)?;
+    let text = text_file::decode(bytes).map_err(|error| Problems::of(&error.to_string()))?;
     if text.trim().is_empty() {
         return Err(Problems::of("the text is empty, but must be a JSON object"));
     }
@@ -42,30 +41,6 @@ pub fn parse(bytes: &[u8]) -> Result<Value, Problems> {
 pub fn compact(bytes: &[u8]) -> Result<String, Problems> {
     let text = parse(bytes)?.to_string();
     check_size(text.len(), FILE_BYTES_MAX).map(|()| text)
-}
-
-/// Decodes UTF-8 or UTF-16, with or without a byte order mark.
-///
-/// # Errors
-/// Returns an error for any other encoding, because a guess would change names and passwords.
-pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, Problems> {
-    let (units, unit): (_, fn([u8; 2]) -> u16) = match bytes {
-        [0xff, 0xfe, rest @ ..] | rest @ [_, 0, ..] => (rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] | rest @ [0, _, ..] => (rest, u16::from_be_bytes),
-        _ => {
-            return str::from_utf8(bytes).map(|text| text.trim_start_matches('\u{feff}').into()).map_err(
-                |error| {
-                    let line = bytes[..error.valid_up_to()].split(|byte| *byte == b'\n').count();
-                    Problems::of(&format!("line {line} is not UTF-8; save the file as UTF-8"))
-                },
-            );
-        }
-    };
-    let (pairs, odd) = units.as_chunks();
-    match char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>() {
-        Ok(text) if odd.is_empty() && !text.contains('\0') => Ok(text.into()),
-        _ => Err(Problems::of("the text is neither UTF-8 nor UTF-16; save the file as UTF-8")),
-    }
 }
 
 fn check_size(bytes: usize, max: usize) -> Result<(), Problems> {

@@ -1,10 +1,12 @@
 //! Builds the message of a request from its path, query and body. Nothing that a client sends is silently ignored.
 
+use std::borrow::Cow;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_types::ErrorCode;
-use highwater_types::text_file::bytes_as_utf8;
+use highwater_types::text_file;
 use http::{Method, Uri};
 use percent_encoding::percent_decode_str;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
@@ -33,7 +35,9 @@ pub(crate) fn bind(route: &Route, uri: &Uri, body: Bytes) -> Result<DynamicMessa
         Input::Raw => message.set_field_by_name("body", Value::Bytes(body)),
         // Some libraries send an empty object with each POST.
         _ if matches!(body.trim_ascii(), b"" | b"{}") => {}
-        Input::Json | Input::JsonOf(_) => message = parse_json(route.fields(), &bytes_as_utf8(&body), "")?,
+        Input::Json | Input::JsonOf(_) => {
+            message = parse_json(route.fields(), json_text(&body)?.as_bytes(), "")?
+        }
         Input::Query => {
             return Err(Failure::invalid("this route takes no body: put its parameters into the query"));
         }
@@ -90,6 +94,12 @@ fn bind_query(route: &Route, query: &str, message: &mut DynamicMessage) -> Resul
         seen.push(field);
     }
     Ok(())
+}
+
+/// Returns a body without its byte order mark.
+pub(crate) fn json_text(body: &[u8]) -> Result<Cow<'_, str>, Failure> {
+    text_file::decode(body)
+        .map_err(|error| Failure::invalid(format!("the body is no JSON: its line {} is not UTF-8", error.line)))
 }
 
 pub(crate) fn query_pairs(query: &str) -> Result<Vec<(String, String)>, Failure> {

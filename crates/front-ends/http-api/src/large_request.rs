@@ -7,10 +7,9 @@ use bytes::Bytes;
 use highwater_gateway::BytesPermit;
 use highwater_gateway::compute::Effort;
 use highwater_proto::v1;
-use highwater_types::text_file::bytes_as_utf8;
 use http::Uri;
 
-use crate::binding::{bind, check_value_count};
+use crate::binding::{bind, check_value_count, json_text};
 use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::record_list::RecordList;
@@ -67,8 +66,8 @@ fn survey(route: &Route, body: Bytes) -> Result<Survey, Failure> {
     if route.input == Input::Raw {
         return Ok(Survey { body, list: None, values_at_once: 0 });
     }
-    let json = match bytes_as_utf8(&body) {
-        Cow::Borrowed(text) => body.slice_ref(text),
+    let json = match json_text(&body)? {
+        Cow::Borrowed(text) => body.slice_ref(text.as_bytes()),
         Cow::Owned(text) => Bytes::from(text),
     };
     let values = check_value_count(&json)?;

@@ -9,13 +9,12 @@ use highwater_gateway::Session;
 use highwater_gateway::compute::Effort;
 use highwater_gateway::forward::Origin;
 use highwater_listener::connection::ConnectionInfo;
-use highwater_types::text_file::bytes_as_utf8;
 use http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
 use http::{HeaderValue, Request, StatusCode};
 use serde_json::json;
 use tonic::body::Body;
 
-use crate::binding::check_value_count;
+use crate::binding::{check_value_count, json_text};
 use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::large_request::parsed_bytes;
@@ -42,7 +41,8 @@ pub(crate) async fn execute(
     let (body, mut _memory) = request_body::receive(body, &api.budgets).await?;
     if body.len() > SMALL_BYTES_MAX {
         let counted = body.clone();
-        let values = PARSERS.run(Effort::Long, move || check_value_count(&bytes_as_utf8(&counted))).await?;
+        let values =
+            PARSERS.run(Effort::Long, move || check_value_count(json_text(&counted)?.as_bytes())).await?;
         _memory =
             Some(request_body::reserve(&api.budgets.http_parsed, parsed_bytes(body.len(), values)).await?);
     }

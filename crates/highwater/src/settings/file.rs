@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use highwater_server::{check_secret_file, contains_private_key};
-use highwater_types::text_file::bytes_as_utf8;
+use highwater_types::text_file;
 use toml::de::{DeArray, DeTable, DeValue};
 
 use super::collected_values::CollectedValues;
@@ -41,15 +41,15 @@ pub(super) fn read(path: &Path, values: &mut CollectedValues) {
 }
 
 fn read_bytes(path: String, bytes: &[u8], values: &mut CollectedValues) {
-    let bytes = bytes_as_utf8(bytes);
-    let text = match str::from_utf8(&bytes) {
+    let text = match text_file::decode(bytes) {
         Ok(text) => text,
         Err(error) => {
-            let valid = str::from_utf8(&bytes[..error.valid_up_to()]).unwrap_or_default();
-            let origin = Document::new(path, valid).place(valid.len());
+            let earlier_lines = "\n".repeat(error.line - 1);
+            let origin = Document::new(path, &earlier_lines).place(earlier_lines.len());
             return values.reject_file(SettingError::NotText { origin });
         }
     };
+    let text = &*text;
     let document = Document::new(path, text);
     let (table, errors) = DeTable::parse_recoverable(text);
     if errors.is_empty() {

@@ -23,7 +23,7 @@ pub fn definitions_file(input: &[u8]) {
 
 /// Returns files that together have most kinds of objects, and one in UTF-16.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let wide = SEEDS[1].encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let wide = format!("\u{feff}{}", SEEDS[1]).encode_utf16().flat_map(u16::to_le_bytes).collect();
     SEEDS.into_iter().map(Vec::from).chain([wide]).inspect(|seed| assert!(is_importable(seed))).collect()
 }
 

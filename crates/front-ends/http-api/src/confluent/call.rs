@@ -4,7 +4,6 @@ use bytes::Bytes;
 use highwater_gateway::BytesPermit;
 use highwater_gateway::compute::Effort;
 use highwater_types::ErrorCode;
-use highwater_types::text_file::bytes_as_utf8;
 use http::HeaderMap;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -14,7 +13,7 @@ use super::query::Query;
 use super::refusal::{Code, Refusal};
 use super::shapes::{self, LATEST};
 use super::{Outcome, names};
-use crate::binding::{decode, parse_with};
+use crate::binding::{decode, json_text, parse_with};
 use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::schema::{PARSERS, SMALL_BYTES_MAX};
@@ -70,7 +69,13 @@ impl Call {
     pub(super) async fn take_body<T: DeserializeOwned + Send + 'static>(&mut self) -> Result<T, Failure> {
         let (body, memory) = (std::mem::take(&mut self.body), self.memory.take());
         let effort = Effort::long_if(body.len() > SMALL_BYTES_MAX);
-        let parse = move || (parse_with(std::marker::PhantomData::<T>, &bytes_as_utf8(&body), ""), memory);
+        let parse = move || {
+            (
+                json_text(&body)
+                    .and_then(|json| parse_with(std::marker::PhantomData::<T>, json.as_bytes(), "")),
+                memory,
+            )
+        };
         let (parsed, memory) = PARSERS.run(effort, parse).await;
         self.memory = memory;
         parsed

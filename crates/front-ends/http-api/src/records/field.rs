@@ -4,7 +4,6 @@
 use std::cmp::Ordering;
 
 use highwater_schemas::Schema;
-use highwater_types::text_file::bytes_as_utf8;
 use serde::de::IgnoredAny;
 
 use super::operand::{Operand, tree, unquoted};
@@ -104,7 +103,8 @@ impl Fields {
     }
 
     pub(super) fn are_in(&self, content: &Content<'_>) -> bool {
-        let forms: Vec<_> = content.forms.iter().map(|form| bytes_as_utf8(form)).collect();
+        let forms: Vec<_> =
+            content.forms.iter().map(|form| form.strip_prefix("\u{feff}".as_bytes()).unwrap_or(form)).collect();
         let has = |steps: &[String], holds: &dyn Fn(&[u8]) -> bool| {
             let walk = Walk { holds, schema: content.schema };
             forms.iter().any(|json| walk.finds(json.trim_ascii(), steps, DEPTH_MAX))

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::{env, fs, io};
 
-use highwater_types::text_file::bytes_as_utf8;
+use highwater_types::text_file::text_of;
 use serde_json::json;
 use toml::de::{DeTable, DeValue};
 
@@ -45,7 +45,7 @@ impl Contexts {
     /// Returns an error if the file is unreadable or malformed.
     pub fn read() -> Result<Self, CliError> {
         let Some(path) = path().filter(|path| path.exists()) else { return Ok(Self::default()) };
-        let text = fs::read(&path).and_then(|bytes| io::read_to_string(&*bytes_as_utf8(&bytes)));
+        let text = text_of(fs::read(&path));
         let parsed = text.map_err(|error| error.to_string()).and_then(|text| Self::parse(&text));
         parsed.map_err(|reason| CliError::ContextFile {
             path,

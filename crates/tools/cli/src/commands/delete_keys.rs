@@ -16,7 +16,7 @@ use highwater_client::{
     Client, ClientError, ConsumerConfig, Offset, OutOfRange, PartitionIndex, ProducerConfig, ProducerRecord,
     StartPosition,
 };
-use highwater_types::text_file::bytes_as_utf8;
+use highwater_types::text_file::as_utf8;
 
 use crate::error::CliError;
 use crate::output::say;
@@ -147,7 +147,9 @@ async fn find(
 }
 
 fn lines(input: &[u8]) -> Result<Keys, CliError> {
-    let text = bytes_as_utf8(input);
+    let mut text = Vec::new();
+    let read = as_utf8(io::Cursor::new(input.to_vec())).and_then(|mut lines| lines.read_to_end(&mut text));
+    read.expect("memory can be read");
     // Such keys would match nothing, and the values would stay.
     if text.contains(&0) {
         return Err(CliError::Options {

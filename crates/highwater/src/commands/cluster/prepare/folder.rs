@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 
 use highwater_cli::error::CliError;
 use highwater_server::Authority;
-use highwater_types::text_file::bytes_as_utf8;
+use highwater_types::text_file::text_of;
 
 pub(super) const ADMIN_FILE: &str = "admin.toml";
 const CERTIFICATE_FILE: &str = "ca.pem";
@@ -147,7 +147,7 @@ pub(super) fn failed(path: &Path) -> impl FnOnce(io::Error) -> CliError + use<> 
 }
 
 pub(super) fn read(path: &Path) -> Result<String, CliError> {
-    let text = fs::read(path).and_then(|bytes| io::read_to_string(&*bytes_as_utf8(&bytes)));
+    let text = text_of(fs::read(path));
     text.map_err(failed(path))
 }
 

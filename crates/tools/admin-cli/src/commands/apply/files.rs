@@ -5,8 +5,6 @@ use std::fs;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use highwater_types::text_file::bytes_as_utf8;
-
 /// All objects that a cluster can have fit into it.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
@@ -79,5 +77,5 @@ pub(super) fn contents(path: &Path) -> io::Result<Vec<u8>> {
         let max = FILE_BYTES_MAX >> 20;
         return Err(io::Error::other(format!("it is larger than {max} MiB; split it into several files")));
     }
-    Ok(bytes_as_utf8(&bytes).into_owned())
+    Ok(bytes)
 }

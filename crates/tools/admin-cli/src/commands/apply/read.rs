@@ -13,6 +13,7 @@ use highwater_types::limits::{
     ACCESS_NAME_BYTES_MAX, ACCESS_RULES_MAX, PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX, QUOTAS_MAX,
     ROUTING_NAME_BYTES_MAX, USERS_MAX,
 };
+use highwater_types::text_file::{decode, text_of};
 use highwater_types::time_text::parse_duration;
 use highwater_types::topic_config::Setting;
 use highwater_types::{ConfigOverrides, TopicName};
@@ -46,12 +47,11 @@ pub(super) fn all(files: &Files, passwords: Passwords) -> (Objects, Vec<Problem>
     let mut problems: Vec<_> = files.unreadable.iter().map(|(path, error)| unreadable(path, error)).collect();
     let mut objects = Objects::default();
     for file in &files.paths {
-        let pieces = match contents(file).map(String::from_utf8) {
-            Ok(Ok(text)) => split(&text),
+        let pieces = match contents(file).map(|bytes| decode(&bytes).map(|text| split(&text))) {
+            Ok(Ok(pieces)) => pieces,
             Ok(Err(error)) => {
-                let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
                 let mut not_text = problem(file, "this is not UTF-8 text".to_owned());
-                not_text.place.line = valid.split(|byte| *byte == b'\n').count();
+                not_text.place.line = error.line;
                 problems.push(not_text);
                 continue;
             }
@@ -246,7 +246,7 @@ fn user(field: Field<'_>, directory: &Path, passwords: Passwords) -> User {
         }
         (Some(_), Some(variable)) => variable.reject("give either password_file or password_env"),
         _ if passwords == Passwords::Skipped => Some(String::new()),
-        (Some(file), None) => password(file, |name| io::read_to_string(&*contents(&directory.join(name))?)),
+        (Some(file), None) => password(file, |name| text_of(contents(&directory.join(name)))),
         (None, Some(variable)) => password(variable, |name| env::var(name).map_err(io::Error::other)),
     };
     let lists = [(allow, false), (deny, true)].into_iter().filter_map(|(list, deny)| Some((list?, deny)));

@@ -8,7 +8,8 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{Table, escaped, print_json, print_text};
 use highwater_client::{Client, v1};
-use highwater_definitions::{Key, Kind, decode_text};
+use highwater_definitions::{Key, Kind};
+use highwater_types::text_file::text_of;
 use serde_json::{Value, json};
 
 use super::files::read;
@@ -215,9 +216,9 @@ impl UserCommand {
             Self::Set { name, password_file, tags, max_connections, max_channels } => {
                 let mut user = users.current(&name).await?;
                 if let Some(path) = password_file {
-                    let bytes = read(&path)?;
-                    let text = decode_text(&bytes)
-                        .map_err(|problems| CliError::DefinitionsRefused { problems: problems.lines() })?;
+                    let text = text_of(Ok(read(&path)?));
+                    let text =
+                        text.map_err(|cause| CliError::Unreadable { name: path.display().to_string(), cause })?;
                     user["password"] = json!(text.trim_end_matches(['\r', '\n']));
                     (user["password_hash"], user["hashing_algorithm"]) = (Value::Null, Value::Null);
                 }

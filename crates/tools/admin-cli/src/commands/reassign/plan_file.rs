@@ -5,7 +5,7 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use highwater_cli::error::CliError;
-use highwater_types::text_file::bytes_as_utf8;
+use highwater_types::text_file::text_of;
 
 use crate::views::Plan;
 
@@ -33,10 +33,8 @@ pub(super) fn read(file: &Path) -> Result<Plan, CliError> {
         }
     };
     let mut json = Vec::new();
-    match input.take(PLAN_BYTES_MAX).read_to_end(&mut json) {
-        Ok(_) => {
-            serde_json::from_slice(&bytes_as_utf8(&json)).map_err(|cause| CliError::InvalidPlan { name, cause })
-        }
+    match text_of(input.take(PLAN_BYTES_MAX).read_to_end(&mut json).map(|_| json)) {
+        Ok(json) => serde_json::from_str(&json).map_err(|cause| CliError::InvalidPlan { name, cause }),
         Err(cause) => Err(CliError::PlanFile { doing: "read", name, cause }),
     }
 }

@@ -1,7 +1,7 @@
 //! Reads a schema from a file. Its byte order mark, its encoding and its line ends do not change the schema.
 
 use std::fs::File;
-use std::io::{self, BufReader, Read as _};
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -10,7 +10,7 @@ use highwater_cli::output::bytes;
 use highwater_client::v1;
 use highwater_schemas::limits::SCHEMA_BYTES_MAX;
 use highwater_schemas::{Format, Schema, SchemaError};
-use highwater_types::text_file::as_utf8;
+use highwater_types::text_file;
 use serde_json::Value;
 
 use super::{LATEST, parse_version};
@@ -32,11 +32,9 @@ pub(super) struct SchemaFile {
 
 impl SchemaFile {
     pub(super) fn read(self) -> Result<v1::SchemaDefinition, CliError> {
-        let (name, source) = match self.file.to_str() {
-            Some("-") => ("stdin".to_owned(), as_utf8(io::stdin().lock())),
-            _ => {
-                (self.file.display().to_string(), File::open(&self.file).map(BufReader::new).and_then(as_utf8))
-            }
+        let (name, source): (_, io::Result<Box<dyn io::Read>>) = match self.file.to_str() {
+            Some("-") => ("stdin".to_owned(), Ok(Box::new(io::stdin().lock()))),
+            _ => (self.file.display().to_string(), File::open(&self.file).map(|file| Box::new(file) as _)),
         };
         let mut contents = Vec::new();
         source
@@ -65,10 +63,10 @@ fn text_of(contents: &[u8]) -> Result<String, String> {
     if contents.len() > FILE_BYTES_MAX {
         return Err(format!("it is larger than {}", bytes(SCHEMA_BYTES_MAX as u64)));
     }
-    match str::from_utf8(contents) {
+    match text_file::decode(contents) {
         Ok(text) if text.trim().is_empty() => Err("it is empty".to_owned()),
-        Ok(text) if !text.contains('\0') => Ok(text.replace("\r\n", "\n").replace('\r', "\n")),
-        _ => Err("it is neither UTF-8 nor UTF-16 with a byte order mark; save it as UTF-8".to_owned()),
+        Ok(text) => Ok(text.replace("\r\n", "\n").replace('\r', "\n")),
+        Err(_) => Err("it is neither UTF-8 nor UTF-16 with a byte order mark; save it as UTF-8".to_owned()),
     }
 }
 

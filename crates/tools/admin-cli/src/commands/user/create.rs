@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ use highwater_cli::output::{escaped, print_json, print_text};
 use highwater_client::v1::{AccessOperation, ResourceKind};
 use highwater_client::{Client, ClientConfig, ClientError, Profile, SystemRandom};
 use highwater_types::Random as _;
-use highwater_types::text_file::bytes_as_utf8;
+use highwater_types::text_file::text_of;
 use serde_json::json;
 
 use crate::commands::acl::access_rule;
@@ -88,7 +88,7 @@ pub(super) async fn run(
     }
     let password = match &args.password_file {
         Some(path) => {
-            let text = fs::read(path).and_then(|bytes| io::read_to_string(&*bytes_as_utf8(&bytes)));
+            let text = text_of(fs::read(path));
             let text = text.map_err(|cause| CliError::Secrets { path: path.clone(), cause })?;
             text.trim_end_matches(['\r', '\n']).to_owned()
         }

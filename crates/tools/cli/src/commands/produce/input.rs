@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use highwater_client::ProducerRecord;
 use highwater_types::limits::BATCH_BYTES_MAX;
-use highwater_types::text_file::{as_utf8, bytes_as_utf8};
+use highwater_types::text_file::{as_utf8, decode};
 use tokio::sync::mpsc;
 
 use crate::commands::produce::InputFormat;
@@ -172,9 +172,12 @@ impl Reader {
             return Ok(());
         }
         let value = match &self.encoder.value {
-            Some(encoder) => encoder.encode(&bytes_as_utf8(&value)).map_err(|error| {
-                CliError::InvalidRecord { location: self.names.location(location), reason: error.to_string() }
-            })?,
+            Some(encoder) => {
+                let invalid =
+                    |reason| CliError::InvalidRecord { location: self.names.location(location), reason };
+                let json = decode(&value).map_err(|error| invalid(error.to_string()))?;
+                encoder.encode(json.as_bytes()).map_err(|error| invalid(error.to_string()))?
+            }
             None => value.into(),
         };
         self.send(Item::Record(location, self.record_options.complete(ProducerRecord::value(value))));
