@@ -3,13 +3,10 @@
 
 use std::fmt;
 
-use crate::TimestampMs;
+use jiff::SignedDuration;
 
-const DAY_MS: i64 = 24 * 60 * 60 * 1000;
-/// Number of days in 400 years, the period of the Gregorian calendar.
-const ERA_DAYS: i64 = 146_097;
-/// Number of days from 0000-03-01 to 1970-01-01.
-const DAYS_TO_1970: i64 = 719_468;
+use crate::TimestampMs;
+use crate::moment::EPOCH;
 
 /// A UTC time with a precision of one second, displayed as `2026-01-31T12:00:00Z`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,18 +21,12 @@ impl TimestampMs {
 
 impl fmt::Display for Date {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (days, second) = (self.0.0.div_euclid(DAY_MS), self.0.0.rem_euclid(DAY_MS) / 1000);
-        // In this calculation, years start in March, so the leap day is the last day of the year.
-        let (era, day) =
-            ((days + DAYS_TO_1970).div_euclid(ERA_DAYS), (days + DAYS_TO_1970).rem_euclid(ERA_DAYS));
-        let year = (day - day / 1460 + day / 36_524 - day / (ERA_DAYS - 1)) / 365;
-        let day = day - (365 * year + year / 4 - year / 100);
-        let month = (5 * day + 2) / 153;
-        let day = day - (153 * month + 2) / 5 + 1;
-        let (year, month) =
-            if month < 10 { (era * 400 + year, month + 3) } else { (era * 400 + year + 1, month - 9) };
-        let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-        write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+        let TimestampMs(ms) = self.0;
+        match EPOCH.checked_add(SignedDuration::from_millis(ms)) {
+            Ok(time) => write!(f, "{time:.0}Z"),
+            // A client can send a time beyond the year 9999.
+            Err(_) => write!(f, "{ms} ms after {EPOCH}Z"),
+        }
     }
 }
 

@@ -19,6 +19,7 @@ mod last_records;
 pub mod limits;
 mod log_ends;
 mod log_throttle;
+pub mod moment;
 pub mod mutant;
 mod name_part;
 pub mod parallelism;

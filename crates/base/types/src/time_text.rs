@@ -1,9 +1,10 @@
 //! Parses times in RFC 3339 and ISO 8601 formats. The time of day, or just its seconds, can be omitted.
 
 use std::ops::Range;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use crate::TimestampMs;
+use crate::moment::Moment;
 
 /// A number in this range is probably a time in seconds since 1970, not an offset or a time in milliseconds.
 /// The range covers the years 1973 to 2286.
@@ -41,46 +42,10 @@ pub fn parse_zoned_timestamp(text: &str) -> Option<TimestampMs> {
 
 /// Parses a time. A date alone means midnight, and a time without seconds means the start of the minute.
 pub(crate) fn parse_timestamp(text: &str, missing_zone: MissingZone) -> Option<TimestampMs> {
-    const MIDNIGHT: &str = "T00:00:00";
-    let (local, ahead_ms) = match split_zone(text) {
-        Some(split) => split,
-        None if missing_zone == MissingZone::MeansUtc => (text, 0),
-        None => return None,
-    };
-    let local = local.replacen(' ', "T", 1);
-    let missing = match local.len() {
-        // "2026-01-31"
-        10 => MIDNIGHT,
-        // "2026-01-31T12:00"
-        16 => &MIDNIGHT[6..],
-        _ => "",
-    };
-    let time = humantime::parse_rfc3339(&format!("{local}{missing}Z")).ok()?;
-    let since_epoch = time.duration_since(UNIX_EPOCH).ok()?;
-    let local_ms = i64::try_from(since_epoch.as_millis()).ok()?;
-    local_ms.checked_sub(ahead_ms).filter(|utc| *utc >= 0).map(TimestampMs)
-}
-
-/// Splits off the time zone: `Z`, `UTC`, `+02:00`, `+0200` or `+02`. Returns the remaining text and the
-/// zone's UTC offset in milliseconds.
-fn split_zone(text: &str) -> Option<(&str, i64)> {
-    const DAY: usize = "2026-01-31".len();
-    if let Some(local) = text.strip_suffix(['Z', 'z']).or_else(|| text.strip_suffix("UTC")) {
-        return Some((local.trim_end(), 0));
-    }
-    // Hyphens in the date do not start a time zone.
-    let at = text.rfind(['+', '-']).filter(|at| *at > DAY)?;
-    let (local, zone) = text.split_at(at);
-    let sign = if zone.starts_with('-') { -1 } else { 1 };
-    let digits = match zone.as_bytes()[1..] {
-        [_, _, b':', _, _] => zone[1..].replace(':', ""),
-        [_, _, _, _] => zone[1..].to_owned(),
-        [_, _] => format!("{}00", &zone[1..]),
-        _ => return None,
-    };
-    let number = digits.parse::<i64>().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()))?;
-    let (hours, minutes) = (number / 100, number % 100);
-    (hours < 24 && minutes < 60).then_some((local.trim_end(), sign * (hours * 60 + minutes) * 60_000))
+    let is_complete =
+        |moment: &Moment| moment.has_date && (moment.has_zone || missing_zone == MissingZone::MeansUtc);
+    let start_ms = Moment::parse(text).filter(is_complete)?.start_nanos.div_euclid(1_000_000);
+    i64::try_from(start_ms).ok().filter(|ms| *ms >= 0).map(TimestampMs)
 }
 
 #[cfg(test)]

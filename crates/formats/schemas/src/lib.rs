@@ -20,6 +20,5 @@ mod schema;
 pub use error::{Incompatibility, RecordError, SchemaError};
 pub use frame::{Frame, FrameError, Part, SchemaId, SchemaRef, integer_key};
 pub use meaning::{MapPositions, Meaning};
-pub use moment::Moment;
 pub use protobuf::may_have_placeholders;
 pub use schema::{Format, Import, MapEntries, Reading, Schema};

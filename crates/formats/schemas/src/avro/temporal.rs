@@ -2,7 +2,9 @@
 
 use crate::fault::Fault;
 use crate::json::Json;
-use crate::moment::{DAY_NANOS, Moment, to_rfc_3339};
+use highwater_types::moment::Moment;
+
+use crate::moment::{DAY_NANOS, to_rfc_3339};
 
 const DAYS: i64 = DAY_NANOS as i64;
 const MILLIS: i64 = 1_000_000;

@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use highwater_gateway::compute::{ComputeThreads, Effort};
 use highwater_proto::v1;
-use highwater_schemas::{Moment, Part};
+use highwater_schemas::Part;
+use highwater_types::moment::Moment;
 use regex::bytes::{Regex, RegexBuilder};
 
 use super::decoder::{Decoded, Source};

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use highwater_schemas::Moment;
+use highwater_types::moment::Moment;
 use serde_json::Value;
 
 use crate::json_text::count_values;
