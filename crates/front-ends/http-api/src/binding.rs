@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_gateway::http_routes;
 use highwater_types::ErrorCode;
 use highwater_types::text_file;
 use http::{Method, Uri};
@@ -103,11 +104,7 @@ pub(crate) fn json_text(body: &[u8]) -> Result<Cow<'_, str>, Failure> {
 }
 
 pub(crate) fn query_pairs(query: &str) -> Result<Vec<(String, String)>, Failure> {
-    let split = |pair: &str| {
-        let (name, text) = pair.split_once('=').unwrap_or((pair, ""));
-        Ok((decode(name)?, decode(text)?))
-    };
-    query.replace('+', " ").split('&').filter(|pair| !pair.is_empty()).map(split).collect()
+    http_routes::query_pairs(query).map_err(|_| Failure::invalid(format!("'{query}' in the URL is not UTF-8")))
 }
 
 pub(crate) fn decode(encoded: &str) -> Result<String, Failure> {

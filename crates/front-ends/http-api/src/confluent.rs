@@ -17,21 +17,23 @@ mod shapes;
 mod subjects;
 
 use std::sync::Arc;
+use std::sync::LazyLock;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use highwater_gateway::http_routes::RouteTable;
 use highwater_listener::connection::ConnectionInfo;
 use http::header::{ACCEPT, CONTENT_TYPE};
-use http::{HeaderMap, HeaderValue, Method, Request};
+use http::{HeaderMap, HeaderValue, Request};
 use tonic::body::Body;
 
 use self::call::Call;
 use self::query::Query;
 pub(crate) use self::refusal::Refusal;
+use crate::HttpApi;
 use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::response::Response;
-use crate::{HttpApi, routes};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
@@ -88,10 +90,12 @@ static ROUTES: &[Route] = routes! {
     DELETE "mode/{subject}" => settings::reset_mode,
 };
 
+static TABLE: LazyLock<RouteTable<&Route>> =
+    LazyLock::new(|| RouteTable::new(ROUTES.iter().map(|route| (route.method, route.path, route))));
+
 pub(crate) fn serves(path: &str) -> bool {
-    // Spares each request to the other API a pass through the table.
-    (!path.starts_with("/v1/") || path.starts_with("/v1/metadata/"))
-        && routes_at(names::relative_path(path)).next().is_some()
+    let path = names::relative_path(path);
+    !path.contains("//") && TABLE.methods_at(path).next().is_some()
 }
 
 pub(crate) async fn respond(api: Arc<HttpApi>, request: Request<Body>, connection: ConnectionInfo) -> Response {
@@ -105,17 +109,13 @@ async fn execute(api: Arc<HttpApi>, request: Request<Body>, connection: Connecti
     let (head, body) = request.into_parts();
     let rights = api.admit_tool(&head.headers, &connection).await?;
     let path = names::relative_path(head.uri.path());
-    let method = if head.method == Method::HEAD { "GET" } else { head.method.as_str() };
-    let route = routes_at(path).find(|route| route.method == method).ok_or_else(|| {
-        Failure::wrong_method(method, head.uri.path(), routes_at(path).map(|route| route.method))
-    })?;
+    let (method, whole_path) = (head.method.as_str(), head.uri.path());
+    let route = TABLE
+        .find(method, path)
+        .map_err(|allowed| Failure::wrong_method(method, whole_path, allowed.into_iter()))?;
     let query = Query::parse(head.uri.query().unwrap_or_default())?;
     let caller = Caller { api, rights, connection, last_event_id: None };
     (route.handler)(Call::receive(caller, route.path, path, query, &head.headers, body).await?).await
-}
-
-fn routes_at(path: &str) -> impl Iterator<Item = &'static Route> {
-    ROUTES.iter().filter(move |route| routes::fits(route.path, path))
 }
 
 fn media_type(headers: &HeaderMap) -> &'static str {

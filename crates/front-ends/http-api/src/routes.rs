@@ -2,9 +2,12 @@
 //!
 //! Invariant: `GET` changes nothing, because any web page can cause such a request.
 
+use std::sync::LazyLock;
+
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_gateway::compute::Effort;
+use highwater_gateway::http_routes::RouteTable;
 use highwater_proto::v1;
 use http::Method;
 use prost::Message as _;
@@ -197,28 +200,16 @@ const fn route(method: &'static str, path: &'static str, operation: &'static str
 }
 
 pub(crate) fn find(method: &Method, path: &str) -> Result<&'static Route, Failure> {
-    let method = if method == Method::HEAD { "GET" } else { method.as_str() };
-    let routes: Vec<_> = ROUTES.iter().filter(|route| fits(route.path, path)).collect();
-    if routes.is_empty() {
-        return Err(Failure::not_found(format!(
-            "there is no {method} {path}: {} lists all routes",
-            openapi::PATH
-        )));
+    static TABLE: LazyLock<RouteTable<&Route>> =
+        LazyLock::new(|| RouteTable::new(ROUTES.iter().map(|route| (route.method, route.path, route))));
+    // An empty name is no name.
+    match if path.contains("//") { Err(Vec::new()) } else { TABLE.find(method.as_str(), path) } {
+        Ok(route) => Ok(route),
+        Err(allowed) if allowed.is_empty() => {
+            Err(Failure::not_found(format!("there is no {method} {path}: {} lists all routes", openapi::PATH)))
+        }
+        Err(allowed) => Err(Failure::wrong_method(method.as_str(), path, allowed.into_iter())),
     }
-    routes
-        .iter()
-        .copied()
-        .find(|route| route.method == method)
-        .ok_or_else(|| Failure::wrong_method(method, path, routes.iter().map(|route| route.method)))
-}
-
-/// A variable in the template stands for one segment that is not empty.
-pub(crate) fn fits(template: &str, path: &str) -> bool {
-    let mut given = path.split('/');
-    let fits = |own: &str| {
-        given.next().is_some_and(|given| given == own || (own.starts_with('{') && !given.is_empty()))
-    };
-    template.split('/').all(fits) && given.next().is_none()
 }
 
 impl Route {

@@ -1,5 +1,6 @@
 //! The parameters of a request. Like RabbitMQ, this ignores unknown ones.
 
+use highwater_gateway::http_routes::query_pairs;
 use http::StatusCode;
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
@@ -27,10 +28,7 @@ pub(crate) struct Page {
 
 impl Query {
     pub(crate) fn parse(text: &str) -> Outcome<Self> {
-        let mut query = Self { parameters: Vec::new(), columns: Vec::new() };
-        for (name, value) in text.split('&').filter_map(|pair| pair.split_once('=')) {
-            query.parameters.push((decode_form(name)?, decode_form(value)?));
-        }
+        let mut query = Self { parameters: query_pairs(text).map_err(not_utf8)?, columns: Vec::new() };
         query.columns =
             query.get("columns").unwrap_or_default().split_terminator(',').map(str::to_owned).collect();
         if query.columns.len() > COLUMNS_MAX {
@@ -100,7 +98,11 @@ pub(crate) fn field<'a>(object: &'a Value, path: &str) -> Option<&'a Value> {
 
 pub(crate) fn decode(text: &str) -> Outcome<String> {
     let decoded = percent_decode_str(text).decode_utf8();
-    Ok(decoded.map_err(|_| Reply::bad_request("the URL has escapes that are not UTF-8"))?.into_owned())
+    Ok(decoded.map_err(not_utf8)?.into_owned())
+}
+
+fn not_utf8(_: std::str::Utf8Error) -> Reply {
+    Reply::bad_request("the URL has escapes that are not UTF-8")
 }
 
 /// Like [`decode`], but `+` is a space.

@@ -26,6 +26,7 @@ pub mod forward;
 mod gateway;
 mod grant;
 mod grpc_limits;
+pub mod http_routes;
 pub mod inbound_body;
 pub mod inbound_budget;
 pub mod leader_calls;
