@@ -4,6 +4,7 @@
 //! This crate does no I/O. It uses the system's clock and randomness only through [`SystemClock`] and
 //! [`SystemRandom`], which callers have to pass in. It depends on no other workspace crate.
 
+pub mod address;
 pub mod backoff;
 pub mod clock;
 mod cluster_name;

@@ -8,18 +8,17 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use highwater_cli::output::{ProgressBar, bytes, clear_live_line, counted};
+use highwater_https::DirectGet;
 use highwater_types::topic_name::{DELAYED_TOPIC, GROUPS_TOPIC, SCHEMAS_TOPIC, STRAGGLERS_TOPIC};
-use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
-
-use crate::commands::health::ask;
 
 /// Interval between updates.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a node's response during an update. A paused node does not respond.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(900);
 /// Maximum number of bytes read from a node's metrics.
-const METRICS_BYTES_MAX: u64 = 8 << 20;
+const METRICS_BYTES_MAX: usize = 8 << 20;
 /// Internal topics that are excluded from the totals.
 const INTERNAL: [&str; 4] = [GROUPS_TOPIC, DELAYED_TOPIC, SCHEMAS_TOPIC, STRAGGLERS_TOPIC];
 
@@ -80,12 +79,16 @@ async fn watch(nodes: Vec<SocketAddr>) {
 async fn read_metrics(nodes: &[SocketAddr]) -> Totals {
     let mut answers = JoinSet::new();
     for &node in nodes {
-        let asked = spawn_blocking(move || ask(&node.to_string(), "metrics", METRICS_BYTES_MAX));
-        answers.spawn(timeout(ANSWER_TIMEOUT, asked));
+        answers.spawn(timeout(ANSWER_TIMEOUT, async move {
+            let address = &node.to_string();
+            DirectGet { address, path: "/metrics", tls: None, login: None, bytes_max: METRICS_BYTES_MAX }
+                .send()
+                .await
+        }));
     }
     let mut totals = Totals::default();
     while let Some(answer) = answers.join_next().await {
-        if let Ok(Ok(Ok(Ok(text)))) = answer {
+        if let Ok(Ok(Ok((_, text)))) = answer {
             totals.add(&text);
         }
     }
