@@ -14,6 +14,7 @@ use highwater_gateway::to;
 use highwater_http_api::{HttpApi, is_management_path, refuse_rebound_browser};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_listener::{ClientConnection, serve_each};
+use highwater_types::address::host_and_port;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT, WWW_AUTHENTICATE};
 use http::uri::Authority;
 use http::{Method, Request, Response, StatusCode, Version};
@@ -186,8 +187,7 @@ pub(crate) fn console_url(config: &NodeConfig, listening: SocketAddr) -> Option<
     // This machine needs no TLS, which spares its browser the cluster's authority.
     let is_local = listening.ip().is_loopback();
     let scheme = if is_local || config.tls.certificate.is_none() { "http" } else { "https" };
-    let advertised =
-        config.advertised_grpc.as_deref().filter(|_| !is_local).and_then(|address| address.rsplit_once(':'));
+    let advertised = config.advertised_grpc.as_deref().filter(|_| !is_local).and_then(host_and_port);
     let host = advertised.map(|(host, _)| host).or(listening.ip().is_unspecified().then_some("localhost"));
     let address = host.map_or_else(|| listening.to_string(), |host| format!("{host}:{}", listening.port()));
     config.http_api.then(|| format!("{scheme}://{address}/").into())

@@ -4,6 +4,8 @@
 
 use std::net::IpAddr;
 
+use ipnet::IpNet;
+
 #[derive(Debug, Default)]
 pub(crate) struct NoProxy {
     entries: Vec<String>,
@@ -30,20 +32,11 @@ fn covers(pattern: &str, host: &str) -> bool {
     if pattern.ends_with(['*', '.']) {
         return host.starts_with(pattern.trim_end_matches('*'));
     }
-    if let Some((network, bits)) = pattern.split_once('/') {
-        return bits.parse::<u32>().is_ok_and(|bits| common_bits(network, host) >= Some(bits));
+    if let Ok(network) = pattern.parse::<IpNet>() {
+        return host.parse::<IpAddr>().is_ok_and(|address| network.contains(&address));
     }
     host.strip_suffix(pattern.trim_start_matches('.'))
         .is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
-}
-
-/// Counts the equal bits at the start of two IP addresses of one family.
-fn common_bits(one: &str, other: &str) -> Option<u32> {
-    match (one.parse::<IpAddr>().ok()?, other.parse::<IpAddr>().ok()?) {
-        (IpAddr::V4(one), IpAddr::V4(other)) => Some((one.to_bits() ^ other.to_bits()).leading_zeros()),
-        (IpAddr::V6(one), IpAddr::V6(other)) => Some((one.to_bits() ^ other.to_bits()).leading_zeros()),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

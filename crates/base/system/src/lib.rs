@@ -7,5 +7,7 @@ pub mod disk;
 pub mod io_pace;
 mod machine_clock;
 pub mod os;
+mod replace_file;
 
 pub use machine_clock::MachineClock;
+pub use replace_file::replace_file;

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use highwater_types::address::host_of;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
@@ -29,7 +30,7 @@ impl NodeTls {
         application: Application,
         plain: PlainClients,
     ) -> io::Result<NodeConnection> {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        let host = host_of(address);
         match self.connect(open(address).await?, host, application).await {
             Ok(stream) => return Ok(NodeConnection::Encrypted(Box::new(stream))),
             Err(error) if plain == PlainClients::Refused => return Err(error),

@@ -57,3 +57,13 @@ impl Random for SystemRandom {
         rand::fill(out);
     }
 }
+
+/// Returns the next number of SplitMix64, which mixes even small seeds well. The sequence must never change: stored
+/// commands and the seeds of tests depend on it.
+pub fn split_mix(state: &mut u64) -> u64 {
+    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    let mut mixed = *state;
+    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    mixed ^ (mixed >> 31)
+}

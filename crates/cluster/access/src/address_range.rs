@@ -4,12 +4,14 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use ipnet::IpNet;
+
 /// An address or a range of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AddressRange {
     first: IpAddr,
     /// `None` for an address that was written without one, because tools expect a rule back as they have sent it.
-    prefix_bits: Option<u32>,
+    prefix_bits: Option<u8>,
 }
 
 /// Why a text is no [`AddressRange`].
@@ -26,15 +28,7 @@ impl AddressRange {
     /// An IPv4 client of an IPv6 socket must be given by its IPv4 address.
     pub(crate) fn contains(self, address: IpAddr) -> bool {
         let Some(prefix_bits) = self.prefix_bits else { return self.first.to_canonical() == address };
-        let differing = left_aligned(self.first) ^ left_aligned(address);
-        self.first.is_ipv4() == address.is_ipv4() && differing.leading_zeros() >= prefix_bits
-    }
-}
-
-fn left_aligned(address: IpAddr) -> u128 {
-    match address {
-        IpAddr::V4(address) => u128::from(address.to_bits()) << (u128::BITS - u32::BITS),
-        IpAddr::V6(address) => address.to_bits(),
+        IpNet::new(self.first, prefix_bits).is_ok_and(|range| range.contains(&address))
     }
 }
 
@@ -50,13 +44,11 @@ impl FromStr for AddressRange {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let parse = |address: &str| address.parse::<IpAddr>().map_err(|_| InvalidAddressRange);
         let Some((first, bits)) = text.split_once('/') else { return parse(text).map(Self::from) };
-        let (first, bits) = (parse(first)?, bits.parse::<u32>().map_err(|_| InvalidAddressRange)?);
-        let bits_max = if first.is_ipv4() { u32::BITS } else { u128::BITS };
+        let (first, bits) = (parse(first)?, bits.parse::<u8>().map_err(|_| InvalidAddressRange)?);
         // `10.1.2.3/8` may be a slip for `/32`. No client has an IPv4 address in the form of IPv6.
-        let is_first = left_aligned(first).checked_shl(bits).unwrap_or(0) == 0 && first == first.to_canonical();
-        (bits <= bits_max && is_first)
-            .then_some(Self { first, prefix_bits: Some(bits) })
-            .ok_or(InvalidAddressRange)
+        let is_first = IpNet::new(first, bits).is_ok_and(|range| range.network() == first)
+            && first == first.to_canonical();
+        is_first.then_some(Self { first, prefix_bits: Some(bits) }).ok_or(InvalidAddressRange)
     }
 }
 

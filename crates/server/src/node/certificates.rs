@@ -5,6 +5,7 @@
 
 use highwater_tls::{NodeTls, Reloaded};
 use highwater_types::TimestampMs;
+use highwater_types::address::host_and_port;
 
 use super::environment::load_certificates;
 use crate::config::{NodeConfig, TlsConfig};
@@ -48,7 +49,7 @@ impl NodeCertificates {
             ("advertise.kafka_external", config.advertised_kafka_external.clone(), false),
         ];
         let hosts = addresses.into_iter().filter_map(|(setting, address, is_required)| {
-            Some(AdvertisedHost { setting, host: address?.rsplit_once(':')?.0.to_owned(), is_required })
+            Some(AdvertisedHost { setting, host: host_and_port(&address?)?.0.to_owned(), is_required })
         });
         Self { tls, hosts: hosts.collect() }
     }

@@ -11,6 +11,7 @@ use highwater_kafka_wire::messages::sasl_authenticate::{SaslAuthenticateRequest,
 use highwater_kafka_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use highwater_kafka_wire::{Api, Frame, Message, RequestHeader};
 use highwater_types::SystemRandom;
+use highwater_types::address::host_of;
 use highwater_types::ids::draw_uuid;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -149,7 +150,7 @@ impl Connection {
 async fn connect(source: &Source, address: &str) -> io::Result<Box<dyn Socket>> {
     let socket = TcpStream::connect(address).await?;
     socket.set_nodelay(true)?;
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    let host = host_of(address);
     Ok(match &source.tls {
         Some(tls) => {
             let advice = match source.accepts_legacy_certificates {

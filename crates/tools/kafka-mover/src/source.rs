@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use highwater_access::Mechanism;
 use highwater_tls::{ClientTls, CredentialsError, PemSource, WebTrust};
+use highwater_types::address::host_and_port;
 
 use crate::MoveError;
 
@@ -44,8 +45,7 @@ impl Source {
         // Kafka's clients accept the name of a listener before the host, and ignore it.
         let addresses = addresses.iter().filter_map(|address| address.trim().rsplit("://").next());
         let addresses: Vec<_> = addresses.map(str::to_owned).collect();
-        let has_port =
-            |address: &str| address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+        let has_port = |address: &str| host_and_port(address).is_some();
         if addresses.is_empty() || addresses.iter().any(|address| !has_port(address) || address.contains('@')) {
             return Err(MoveError::InvalidAddress);
         }

@@ -5,13 +5,14 @@
 //!
 //! The id is that of the queue's topic in Highwater, so a stream that is created again is copied from its start.
 
-use std::fs::{self, DirBuilder, File};
-use std::io::{self, Write as _};
+use std::fs::{self, DirBuilder};
+use std::io::{self};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use highwater_client::v1;
 use highwater_https::path_segment;
+use highwater_system::replace_file;
 use prost::Message as _;
 
 use crate::MoveError;
@@ -70,14 +71,10 @@ fn read_request(file: &Path) -> Result<v1::ImportMessagesRequest, MoveError> {
 }
 
 fn replace(path: &Path, contents: &[u8]) -> io::Result<()> {
-    let (folder, new) = (path.parent().expect("the file is in a folder"), path.with_extension("new"));
+    let folder = path.parent().expect("the file is in a folder");
     // Other users of the machine must not read the messages.
     DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-    let mut file = File::create(&new)?;
-    file.write_all(contents)?;
-    file.sync_all()?;
-    fs::rename(new, path)?;
-    File::open(folder)?.sync_all()
+    replace_file(path, contents)
 }
 
 fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use highwater_consensus::ClientPort;
 use highwater_controller::NodeRecord;
+use highwater_types::address::{host_and_port, host_of};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{Cluster, PEER_LISTENER};
@@ -59,11 +60,11 @@ impl Cluster {
 /// Leaves out addresses with another host than the peer address. Such a name may mean something else here than for
 /// clients, as `localhost` does in a container.
 fn targets_of(node: &NodeRecord) -> Vec<Target<'_>> {
-    let peer_host = node.addresses.get(PEER_LISTENER).and_then(|address| Some(address.rsplit_once(':')?.0));
+    let peer_host = node.addresses.get(PEER_LISTENER).map(|address| host_of(address));
     let for_clients = node.addresses.iter().filter(|(listener, _)| *listener != PEER_LISTENER);
     let targets = for_clients.filter_map(|(listener, address)| {
-        let (_, number) = address.rsplit_once(':').filter(|(host, _)| Some(*host) == peer_host)?;
-        Some(Target { port: ClientPort { node: node.id, number: number.parse().ok()? }, listener, address })
+        let (_, number) = host_and_port(address).filter(|(host, _)| Some(*host) == peer_host)?;
+        Some(Target { port: ClientPort { node: node.id, number }, listener, address })
     });
     targets.collect()
 }

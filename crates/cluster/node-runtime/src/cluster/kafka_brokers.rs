@@ -95,8 +95,8 @@ fn kafka_broker(node: &NodeRecord, listener: KafkaListener) -> Option<KafkaBroke
 }
 
 fn host_and_port(address: &str) -> Option<(&str, u16)> {
-    let (host, port) = address.rsplit_once(':')?;
-    Some((host.trim_start_matches('[').trim_end_matches(']'), port.parse().ok()?))
+    let (host, port) = highwater_types::address::host_and_port(address)?;
+    Some((host.trim_start_matches('[').trim_end_matches(']'), port))
 }
 
 fn is_host(host: &str) -> bool {

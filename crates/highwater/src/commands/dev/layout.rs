@@ -23,6 +23,7 @@ use highwater_cli::error::CliError;
 use highwater_launcher::{NodeAddresses, serve_arguments};
 use highwater_server::{AMQP_PORT, GRPC_PORT, KAFKA_PORT, MANAGEMENT_PORT};
 use highwater_storage::directory::DirectoryError;
+use highwater_system::replace_file;
 use highwater_types::{Random as _, SystemRandom};
 use serde::{Deserialize, Serialize};
 
@@ -144,9 +145,7 @@ impl Layout {
 
     fn write(&self) -> io::Result<()> {
         fs::create_dir_all(&self.data)?;
-        let temporary = self.data.join("cluster.json.new");
-        fs::write(&temporary, serde_json::to_vec(&self.file).map_err(io::Error::from)?)?;
-        fs::rename(temporary, self.data.join(FILE))
+        replace_file(&self.data.join(FILE), &serde_json::to_vec(&self.file)?)
     }
 
     /// Returns the cluster's directory.

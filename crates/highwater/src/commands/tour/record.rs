@@ -10,6 +10,7 @@
 //! ```
 
 use bytes::Bytes;
+use highwater_types::random::split_mix;
 
 const VALUE_BYTES: usize = 256;
 /// Size in bytes of the value's header, which contains the partition and the record's number.
@@ -25,12 +26,7 @@ pub(super) fn value(partition: u32, number: u64) -> Bytes {
     value.extend(number.to_be_bytes());
     let mut state = number ^ (u64::from(partition) << 48);
     while value.len() < VALUE_BYTES {
-        // The random number generator SplitMix64.
-        state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut word = state;
-        word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        value.extend((word ^ (word >> 31)).to_le_bytes());
+        value.extend(split_mix(&mut state).to_le_bytes());
     }
     value.truncate(VALUE_BYTES);
     value.into()

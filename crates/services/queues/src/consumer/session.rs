@@ -16,7 +16,7 @@ use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::{DeliveredRecords, PartitionLog, ShareDelivery, ShareJoin, ShareTake};
 use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_records::Record;
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId};
+use highwater_types::{Backoff, ErrorCode, LeaderEpoch, Offset, PartitionId};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedMutexGuard, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -498,7 +498,8 @@ impl Session {
     /// Joins the group. Reports the start and end of the log, and the messages that the consumer already holds.
     pub(super) async fn join(&mut self, reported: PartitionLog) -> Result<(), BrokerError> {
         let deadline = Instant::now() + COORDINATOR_TIMEOUT;
-        let mut pause = JOIN_RETRY_INTERVAL_MIN;
+        let mut backoff =
+            Backoff::new(JOIN_RETRY_INTERVAL_MIN, RETRY_INTERVAL, Arc::clone(self.calls.broker.random()));
         loop {
             self.asked_at = Instant::now();
             let capacity = self.capacity();
@@ -519,8 +520,7 @@ impl Session {
             let is_wanted = self.has_joined || !self.batches.is_closed();
             match self.calls.join(request).await {
                 Err(error) if error.code.is_retriable() && is_wanted && Instant::now() < deadline => {
-                    sleep(pause).await;
-                    pause = RETRY_INTERVAL.min(pause * 2);
+                    sleep(backoff.next_wait()).await;
                 }
                 joined => {
                     // Everything that the consumer does not hold will be delivered again, so earlier deliveries no longer

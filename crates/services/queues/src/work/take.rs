@@ -22,7 +22,7 @@ use highwater_gateway::to;
 use highwater_proto::v1;
 use highwater_types::limits::ELECTION_PATIENCE_LONG;
 use highwater_types::limits::{GRPC_CLIENT_MESSAGE_BYTES, GRPC_MESSAGE_BYTES_MAX};
-use highwater_types::{ErrorCode, Offset};
+use highwater_types::{Backoff, ErrorCode, Offset};
 use prost::Message as _;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -227,14 +227,16 @@ impl Take {
             held: Vec::new(),
         };
         // All attempts wait for the priorities of the same messages. While others publish, there are always newer ones.
-        let mut pause = RETRY_AFTER_MIN;
+        let mut backoff =
+            Backoff::new(RETRY_AFTER_MIN, RETRY_AFTER_MAX, Arc::clone(self.queue.queues.broker.random()));
         loop {
             let may_go_on = Instant::now() < give_up_at && !self.abandoned.is_cancelled();
             match self.queue.calls().join(request.clone()).await {
-                Err(error) if may_go_on && error.code == ErrorCode::Unavailable => sleep(pause).await,
+                Err(error) if may_go_on && error.code == ErrorCode::Unavailable => {
+                    sleep(backoff.next_wait()).await
+                }
                 joined => return joined,
             }
-            pause = RETRY_AFTER_MAX.min(pause * 2);
         }
     }
 

@@ -12,8 +12,9 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::{env, fs, io};
+use std::{env, fs};
 
+use highwater_system::replace_file;
 use highwater_types::text_file::text_of;
 use serde_json::json;
 use toml::de::{DeTable, DeValue};
@@ -60,10 +61,8 @@ impl Contexts {
     pub fn write(&self) -> Result<(), CliError> {
         let path =
             path().ok_or(CliError::Options { reason: "contexts need the variable HOME or XDG_CONFIG_HOME" })?;
-        let new = path.with_extension(format!("new-{}", std::process::id()));
         let written = fs::create_dir_all(path.parent().expect("the file is in a folder"))
-            .and_then(|()| fs::write(&new, self.text()))
-            .and_then(|()| fs::rename(&new, &path));
+            .and_then(|()| replace_file(&path, self.text().as_bytes()));
         written.map_err(|error| CliError::ContextFile { path, reason: error.to_string() })
     }
 

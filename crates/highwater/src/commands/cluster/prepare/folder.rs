@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 
 use highwater_cli::error::CliError;
 use highwater_server::Authority;
+use highwater_system::replace_file;
 use highwater_types::text_file::text_of;
 
 pub(super) const ADMIN_FILE: &str = "admin.toml";
@@ -164,14 +165,8 @@ fn hide_from_git(folder: &Path) -> Result<(), CliError> {
 
 /// Replaces the file atomically, so that it never contains partial text.
 fn write(path: &Path, text: &str) -> Result<(), CliError> {
-    let (folder, new) = (path.parent().expect("a file is in a folder"), path.with_extension("new"));
+    let folder = path.parent().expect("a file is in a folder");
     fs::DirBuilder::new().mode(0o700).recursive(true).create(folder).map_err(failed(folder))?;
     hide_from_git(folder)?;
-    let replace = || {
-        let mut file = fs::OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&new)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&new, path)
-    };
-    replace().map_err(failed(path))
+    replace_file(path, text.as_bytes()).map_err(failed(path))
 }

@@ -11,6 +11,7 @@ use highwater_cli::examples;
 use highwater_cli::output::{counted, print_json, print_text};
 use highwater_client::{Client, ClientConfig};
 use highwater_server::FEATURE_LEVEL_OLDEST;
+use highwater_types::address::host_and_port;
 use highwater_types::time_text::parse_duration;
 use serde_json::json;
 use tokio::net::lookup_host;
@@ -74,9 +75,7 @@ async fn any_may_exist(servers: &[String]) -> bool {
         let is_name = |host: &str| {
             !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
         };
-        if !address
-            .rsplit_once(':')
-            .is_some_and(|(host, _)| is_name(host) && host != "unix" && !is_numeric(host))
+        if !host_and_port(address).is_some_and(|(host, _)| is_name(host) && host != "unix" && !is_numeric(host))
             || !lookup_host(address).await.is_err_and(|error| is_unknown_name(&error))
         {
             return true;
