@@ -61,7 +61,7 @@ pub trait Remote: Send + Sync + 'static {
     /// Waits until the node at `address` has applied a version of the metadata. Cancel-safe.
     ///
     /// # Errors
-    /// Returns an error if the node cannot be reached, is starting, or runs version 0.2.0 or an earlier one.
+    /// Returns an error if the node cannot be reached or is starting.
     async fn await_metadata(&self, address: &str, version: u64) -> Result<(), BrokerError>;
 
     /// Asks the metadata leader, at `address`, how much of the metadata log each node has. Cancel-safe.
@@ -117,7 +117,7 @@ pub struct LeadersUpdate {
 pub struct Leadership {
     /// Term of the leader.
     pub term: Term,
-    /// Replicas that are not in sync. Nodes up to version 0.2.0 name none.
+    /// Replicas that are not in sync.
     pub out_of_sync: Vec<NodeId>,
 }
 

@@ -120,7 +120,6 @@ impl Upkeep {
             let (cluster, host) = (Arc::clone(&self.cluster), Arc::clone(self.replicas.host()));
             host.store().allow_journal_compression();
             host.store().allow_direct_writes();
-            host.store().allow_checkpoint_compression();
             let throttle = throttle_replication::throttle_replication(cluster, host, catch_up_bytes_per_second);
             tasks.push(tokio::spawn(self.until_stopped(throttle)));
             tasks.push(tokio::spawn(self.connect_to_nodes()));

@@ -19,7 +19,7 @@ pub struct PeerIdentity {
     pub incarnation: Incarnation,
     /// Epoch of the node's current process.
     pub process: ProcessEpoch,
-    /// The last LSN that this process found in its journal. `None` if the node is read-only, or of an older version.
+    /// The last LSN that this process found in its journal. `None` if the node is read-only.
     pub recovered_lsn: Option<u64>,
 }
 

@@ -59,7 +59,7 @@ pub struct PartitionLog {
     pub start: Offset,
     /// End of the committed records (exclusive).
     pub end: Offset,
-    /// Leader epoch in which the log had this start and end. `None` if the partition's leader runs an earlier version.
+    /// Leader epoch in which the log had this start and end. `None` if it is unknown.
     pub epoch: Option<LeaderEpoch>,
     /// Whether some of these offsets may have no message.
     pub gaps: Gaps,
@@ -90,7 +90,7 @@ pub struct DeliveredRecords {
     pub partition: PartitionId,
     /// Offsets of the records.
     pub offsets: Range<Offset>,
-    /// [`ShareDelivery::epoch`] of all these records. `None` if the consumer's node runs an earlier version.
+    /// [`ShareDelivery::epoch`] of all these records. `None` if it is unknown.
     pub epoch: Option<LeaderEpoch>,
 }
 

@@ -343,7 +343,7 @@ impl FitnessJudge {
         self.peers.get(&node).is_some_and(Peer::is_unreached)
     }
 
-    /// A node of an older version counts as fit.
+    /// A node that has not reported yet counts as fit.
     pub(crate) fn fitness_of(&self, node: NodeId) -> Fitness {
         if node == self.own {
             let is_leaving = self.leaves_until.is_some_and(|until| Instant::now() < until);

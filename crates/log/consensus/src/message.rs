@@ -90,8 +90,7 @@ pub enum PeerReply {
     SetVoteFloor(bool),
     /// Response to [`PeerRequest::FetchBatches`]: consecutive batches, starting with the first requested one.
     /// One may be uncommitted, so compare its term. A receiver without an intact first batch sends a blank entry instead,
-    /// with the term that its log has at this index, or else term 0. An empty list proves nothing: versions before 0.5.0
-    /// also send it for a batch that they have not applied yet.
+    /// with the term that its log has at this index, or else term 0. An empty list proves nothing.
     Batches(Vec<Entry>),
     /// Response to [`PeerRequest::FetchHistory`].
     History(HistoryChunk),

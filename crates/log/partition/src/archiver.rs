@@ -1,7 +1,5 @@
 //! The leader's work with the bucket. Each step first makes its objects durable, and then commits one change of the manifest
 //! (B1). A step may be dropped at any time, and then leaves only garbage. Producers never wait for any of this.
-//!
-//! Older nodes ignore these changes, so the caller must check the feature level.
 
 mod capture;
 mod check_recovered;

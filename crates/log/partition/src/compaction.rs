@@ -1,6 +1,4 @@
 //! The leader's part of compaction: it commits goals, which the cleaner of each node then reaches on its own.
-//!
-//! Older nodes ignore goals, so the caller must check the feature level.
 
 mod goals;
 mod tombstones;

@@ -220,16 +220,9 @@ fn checksum(version: u32, body: &[u8]) -> u32 {
 /// # Errors
 /// Returns an error if the disk fails. Each copy that was intact before the call remains intact, with either
 /// its old or its new contents. After a failed sync, the process must exit.
-pub fn write(
-    disk: &dyn Disk,
-    directory: &Path,
-    checkpoint: &Checkpoint,
-    may_compress: bool,
-) -> io::Result<u64> {
+pub fn write(disk: &dyn Disk, directory: &Path, checkpoint: &Checkpoint) -> io::Result<u64> {
     let (version, body) = match checkpoint.encode_to_vec() {
-        body if may_compress && body.len() > COMPRESSED_BYTES_MIN => {
-            (VERSION, zstd::bulk::compress(&body, ZSTD_LEVEL)?)
-        }
+        body if body.len() > COMPRESSED_BYTES_MIN => (VERSION, zstd::bulk::compress(&body, ZSTD_LEVEL)?),
         body if checkpoint.groups.iter().any(|group| group.history.is_some()) => (HISTORIES_VERSION, body),
         body => (1, body),
     };

@@ -14,7 +14,6 @@ mod take_checkpoint;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_types::{Histogram, RaftGroupId};
 use parking_lot::{Mutex, RwLock};
@@ -51,7 +50,6 @@ pub struct Store {
     checkpoints: Arc<tokio::sync::Mutex<Checkpoints>>,
     /// Duration of checkpoints, in microseconds.
     checkpoint_us: Histogram,
-    may_compress_checkpoints: AtomicBool,
 }
 
 impl Store {
@@ -126,11 +124,6 @@ impl Store {
         if let Some(journal) = self.services.journal.get() {
             journal.allow_direct_writes();
         }
-    }
-
-    /// Lets large checkpoints be compressed until the store is closed.
-    pub fn allow_checkpoint_compression(&self) {
-        self.may_compress_checkpoints.store(true, Ordering::Relaxed);
     }
 
     /// Waits until the journal requests a checkpoint.

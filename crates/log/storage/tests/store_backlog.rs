@@ -108,21 +108,22 @@ async fn a_disk_that_runs_short_gets_the_extra_reserve_back() {
 async fn checkpoints_with_much_idle_state_are_rarer() {
     let node = Node::new(1);
     let usual = node.write_until(Node::is_checkpoint_due).await;
-    node.add_idle_state().await;
+    // A checkpoint cannot compress this state.
+    let mut seed = 1;
+    let state: Vec<u8> =
+        (0..1250).flat_map(|_| highwater_types::random::split_mix(&mut seed).to_le_bytes()).collect();
+    node.commit(NewPayload::Ready(Payload::Control(state.into()))).await;
     node.store.checkpoint().await.unwrap();
     let spaced = node.write_until(Node::is_checkpoint_due).await;
     assert!(spaced > 4 * usual && !node.is_busy(), "{spaced} batches instead of {usual}");
 }
 
 #[tokio::test]
-async fn a_checkpoint_is_compressed_only_once_allowed_and_each_damaged_byte_is_noticed() {
+async fn a_large_checkpoint_is_compressed_and_each_damaged_byte_is_noticed() {
     let node = Node::new(1);
     let (folder, size) =
         (Path::new(layout::CHECKPOINT), || node.disk.read_cached("checkpoint/a").unwrap().len());
     node.add_idle_state().await;
-    node.store.checkpoint().await.unwrap();
-    assert!(size() > 10_000, "it is not allowed yet");
-    node.store.allow_checkpoint_compression();
     node.store.checkpoint().await.unwrap();
     assert!(size() < 1000);
     let whole = checkpoint::read(&node.disk, folder).unwrap();
@@ -139,7 +140,6 @@ async fn a_power_cut_at_any_operation_of_a_late_checkpoint_or_of_a_start_in_its_
     for is_start in [false, true] {
         for operations in 0.. {
             let node = Node::new(operations);
-            node.store.allow_checkpoint_compression();
             node.add_idle_state().await;
             node.write_until(Node::is_checkpoint_due).await;
             let before = look(&node.log);

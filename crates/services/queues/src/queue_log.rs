@@ -75,7 +75,6 @@ impl State {
             self.gap = Range::default();
             self.recent.clear();
         }
-        // Earlier versions do not report the epoch.
         epoch.is_none() || epoch == self.epoch
     }
 }

@@ -37,7 +37,7 @@ pub(crate) use reassignment::{ReassignmentView, reassignment_table};
 pub(crate) use reset_plan::{OffsetChange, ResetPlan};
 pub(crate) use stop_check::{StopCheck, stuck_lines};
 
-/// Shows a cluster's name and id. Older nodes send no name.
+/// Shows a cluster's name and id.
 pub(crate) fn cluster_label(name: &str, id: &str) -> String {
     if name.is_empty() { id.to_owned() } else { format!("{name} ({id})") }
 }

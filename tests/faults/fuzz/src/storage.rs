@@ -194,7 +194,7 @@ pub fn checkpoint_seeds() -> Vec<Vec<u8>> {
     };
     let written = disk
         .create_dir_all(Path::new("checkpoint"))
-        .and_then(|()| checkpoint::write(&disk, Path::new("checkpoint"), &checkpoint, true))
+        .and_then(|()| checkpoint::write(&disk, Path::new("checkpoint"), &checkpoint))
         .and_then(|_| disk.open(Path::new("checkpoint/a")));
     let Ok(file) = written else { return Vec::new() };
     let mut bytes = vec![0; usize::try_from(file.len().unwrap_or(0)).unwrap_or(0)];

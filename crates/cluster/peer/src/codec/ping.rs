@@ -12,7 +12,7 @@ use crate::error::PeerError;
 use crate::frame::{Arrived, Correlation, Frame, FrameKind};
 use crate::wire;
 
-/// Fills several packets of an ordinary network, and stays within the limit of older nodes.
+/// Fills several packets of an ordinary network.
 static PADDING: [u8; 4096] = [0; _];
 
 /// Encodes a ping.

@@ -1,8 +1,8 @@
 //! Forwards small calls of all clients on one lasting stream to each node. A call of its own costs both nodes more than
 //! reading a key.
 //!
-//! The stream is only a shortcut. While it is not open or has no room, the caller makes a call of its own. So a node of
-//! an earlier version needs no special case, and the calls that wait for one partition hold up no others.
+//! The stream is only a shortcut. While it is not open or has no room, the caller makes a call of its own. So the calls
+//! that wait for one partition hold up no others.
 //!
 //! Invariant: no call is queued before the other node has accepted the stream, or after its end.
 

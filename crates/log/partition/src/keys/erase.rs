@@ -2,8 +2,6 @@
 //!
 //! The leader appends an eraser. Everything else follows from that entry, also if the caller has gone: readers of the key
 //! skip its older records, and the leader commits a goal up to which each replica and the bucket remove them.
-//!
-//! Older nodes take an eraser for an ordinary tombstone, so the caller must check the feature level.
 
 use std::ops::Range;
 

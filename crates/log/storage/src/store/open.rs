@@ -138,7 +138,6 @@ impl Store {
             maps,
             groups: RwLock::new(groups),
             removed: Mutex::default(),
-            may_compress_checkpoints: false.into(),
             checkpoints: Arc::default(),
             checkpoint_us: Histogram::new(CHECKPOINT_FIRST_US),
         })
@@ -187,7 +186,6 @@ impl Store {
             maps,
             groups: RwLock::new(logs.into_iter().map(|log| (log.id(), log)).gather()),
             removed: Mutex::default(),
-            may_compress_checkpoints: false.into(),
             checkpoints: Arc::new(tokio::sync::Mutex::new(Checkpoints::new(checkpoint.sequence))),
             checkpoint_us: Histogram::new(CHECKPOINT_FIRST_US),
         }))
@@ -253,7 +251,7 @@ fn write_next_checkpoint(
     checkpoint.journal_id = base.journal_id;
     checkpoint.durable_lsn = progress.durable_lsn;
     sync_logs(disk, work, || true)?;
-    checkpoint::write(&**disk, Path::new(layout::CHECKPOINT), &checkpoint, false)
+    checkpoint::write(&**disk, Path::new(layout::CHECKPOINT), &checkpoint)
         .map_err(OpenError::io("writing the checkpoint"))?;
     Ok((checkpoint, replay_from))
 }
@@ -280,7 +278,7 @@ fn write_first_checkpoint(
         }
     }
     let checkpoint = Checkpoint { journal_id: random.next_u64(), ..Checkpoint::default() };
-    checkpoint::write(disk, Path::new(layout::CHECKPOINT), &checkpoint, false)
+    checkpoint::write(disk, Path::new(layout::CHECKPOINT), &checkpoint)
         .map_err(OpenError::io("writing the first checkpoint"))?;
     Ok(checkpoint)
 }

@@ -13,7 +13,6 @@
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use highwater_types::{Offset, RaftGroupId, mutant};
@@ -146,16 +145,14 @@ impl Store {
         checkpoint.journal_id = self.journal_id;
         checkpoint.durable_lsn = durable_lsn;
         let (services, maps) = (self.services.clone(), Arc::clone(&self.maps));
-        let may_compress = self.may_compress_checkpoints.load(Relaxed);
         let taken = blocking(&*self.services.disk, move || -> Result<(), StoreError> {
             let journal = services.journal.get().expect("the journal was running");
             if !mutant!(SegmentsUnsynced) {
                 sync_logs(&services.disk, work, || journal.backlog().should_hurry(totals)).map_err(Arc::new)?;
             }
             maps.enforce();
-            let written_bytes =
-                checkpoint::write(&*services.disk, Path::new(layout::CHECKPOINT), &checkpoint, may_compress)
-                    .map_err(StoreError::io("writing the checkpoint"))?;
+            let written_bytes = checkpoint::write(&*services.disk, Path::new(layout::CHECKPOINT), &checkpoint)
+                .map_err(StoreError::io("writing the checkpoint"))?;
             checkpoints.sequence = checkpoint.sequence;
             checkpoints.replay_from_lsn = replay_from.lsn;
             checkpoints.note_cost(began, written_bytes);

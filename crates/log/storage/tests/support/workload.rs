@@ -63,7 +63,6 @@ impl Workload {
                     assert_eq!(store.quarantine(), None, "seed {}", self.seed);
                     if self.random.chance(70) {
                         store.allow_journal_compression();
-                        store.allow_checkpoint_compression();
                     }
                     if self.random.chance(70) {
                         store.allow_direct_writes();
