@@ -36,7 +36,7 @@ use highwater_archive::Bucket;
 use highwater_broker::Broker;
 use highwater_storage::directory::DataDirectory;
 use highwater_tls::{CredentialsError, NodeTls, Reloaded};
-use highwater_types::{NodeId, TimestampMs};
+use highwater_types::NodeId;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -221,11 +221,6 @@ impl Node {
             (Some(current), Some(files)) => current.reload(&files),
             _ => Ok(Reloaded::Unchanged),
         }
-    }
-
-    /// Returns the expiry time of the node's certificate, or `None` if the node has no certificate.
-    pub fn certificate_expires_at(&self) -> Option<TimestampMs> {
-        self.tls.as_ref().map(NodeTls::expires_at)
     }
 
     /// Waits until the node fails and returns the reason. After a disk error, the process must exit without
