@@ -181,7 +181,7 @@ impl CoordinatorCalls {
         queue: &QueueTopic,
         asker: Option<MemberId>,
     ) -> Result<(PartitionLog, ShareBacklog), BrokerError> {
-        let Extent { log, blocked } = find_extent(&self.broker, &self.forwarding, queue).await?;
+        let Extent { log, blocked } = find_extent(self.leader_calls(), queue).await?;
         let backlog = self.count(&queue.name, log, asker).await?;
         Ok((log, ShareBacklog { blocked, ..backlog }))
     }
@@ -323,7 +323,7 @@ impl CoordinatorCalls {
     ) -> Result<(), BrokerError> {
         let mut ended = None;
         while let Some(epoch) = self.send_log(group, log, ended).await? {
-            let end = end_of_epoch(&self.broker, &self.forwarding, log.partition, epoch).await?;
+            let end = end_of_epoch(self.leader_calls(), log.partition, epoch).await?;
             ended = Some((epoch, end));
         }
         Ok(())

@@ -210,7 +210,7 @@ impl QueueEngine {
         if topic.is_ordered {
             return Box::pin(self.append_once(topic, records, places, timeout)).await;
         }
-        append_records(&self.0.broker, &self.0.forwarding, topic, records, timeout).await.map(drop)
+        append_records(self.0.calls.leader_calls(), topic, records, timeout).await.map(drop)
     }
 
     /// Returns the offset of the first message in a level.

@@ -116,8 +116,8 @@ impl QueueEngine {
         });
         let reporting = Arc::clone(&shared);
         tokio::spawn(async move {
-            let Shared { broker, forwarding, calls, growth, stopping, .. } = &*reporting;
-            stopping.run_until_cancelled(growth.send(broker, forwarding, calls)).await
+            let Shared { calls, growth, stopping, .. } = &*reporting;
+            stopping.run_until_cancelled(growth.send(calls)).await
         });
         Self(shared, Arc::default(), TaskTracker::new())
     }
@@ -339,7 +339,7 @@ impl QueueEngine {
             queue.check_removable()?;
             let shared = &*self.0;
             let purge = move || async move {
-                let log = leader_calls::find_ends(&shared.broker, &shared.forwarding, queue).await?;
+                let log = leader_calls::find_ends(shared.calls.leader_calls(), queue).await?;
                 shared.calls.purge(&queue.name, log).await
             };
             self.0.calls.patiently(purge).await
@@ -458,7 +458,7 @@ impl QueueEngine {
         offset: Offset,
         bytes_max: u32,
     ) -> Result<Vec<v1::Record>, BrokerError> {
-        match read_records(&self.0.broker, &self.0.forwarding, queue, offset, bytes_max).await {
+        match read_records(self.0.calls.leader_calls(), queue, offset, bytes_max).await {
             Err(error) if error.code == ErrorCode::OffsetOutOfRange && queue.stream.is_none() => {
                 queue.read_straggler(&self.0.calls, offset).await?.map(|message| vec![message]).ok_or(error)
             }
@@ -495,7 +495,7 @@ impl QueueEngine {
     /// Returns an error if the queue was deleted, or has had no leader for some seconds.
     pub(crate) async fn find_ends(&self, queue: &QueueTopic) -> Result<PartitionLog, BrokerError> {
         let shared = &*self.0;
-        let find = move || leader_calls::find_ends(&shared.broker, &shared.forwarding, queue);
+        let find = move || leader_calls::find_ends(shared.calls.leader_calls(), queue);
         self.0.calls.patiently(find).await
     }
 

@@ -101,8 +101,7 @@ impl CoordinatorCalls {
         log: PartitionLog,
         first: Offset,
     ) -> Result<CheckedOffsets, BrokerError> {
-        let Self { broker, forwarding } = self;
-        let data = fetch_now(broker, forwarding, queue, first, READ_BYTES).await?;
+        let data = fetch_now(self.leader_calls(), queue, first, READ_BYTES).await?;
         if data.leader_epoch != log.epoch {
             return Ok(CheckedOffsets::default());
         }

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use highwater_broker::{Broker, BrokerError};
-use highwater_gateway::forward::Forwarding;
+use highwater_broker::BrokerError;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::sleep;
@@ -40,14 +39,13 @@ impl GrowthReports {
     }
 
     /// Sends the reports until the future is dropped.
-    pub(crate) async fn send(&self, broker: &Broker, forwarding: &Forwarding, calls: &CoordinatorCalls) {
+    pub(crate) async fn send(&self, calls: &CoordinatorCalls) {
         loop {
             self.added.notified().await;
             let queues = std::mem::take(&mut *self.queues.lock());
             let reports = stream::iter(queues).for_each_concurrent(REPORTS_MAX, |queue| async move {
                 // Other errors mean that the queue was deleted.
-                if report(broker, forwarding, calls, &queue).await.is_err_and(|error| error.code.is_retriable())
-                {
+                if report(calls, &queue).await.is_err_and(|error| error.code.is_retriable()) {
                     sleep(RETRY_INTERVAL).await;
                     self.add(&queue);
                 }
@@ -58,12 +56,7 @@ impl GrowthReports {
     }
 }
 
-async fn report(
-    broker: &Broker,
-    forwarding: &Forwarding,
-    calls: &CoordinatorCalls,
-    queue: &QueueTopic,
-) -> Result<(), BrokerError> {
-    let log = find_ends(broker, forwarding, queue).await?;
+async fn report(calls: &CoordinatorCalls, queue: &QueueTopic) -> Result<(), BrokerError> {
+    let log = find_ends(calls.leader_calls(), queue).await?;
     calls.log_grew(&queue.name, log).await
 }

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use highwater_broker::{Broker, BrokerError, OffsetLookup, OffsetQuery, TopicRef};
+use highwater_broker::{BrokerError, OffsetLookup, OffsetQuery};
 use highwater_consumer_groups::share::{Gaps, PartitionLog};
 use highwater_gateway::convert::new_records;
 use highwater_gateway::convert::record_format::FetchedRecords;
-use highwater_gateway::forward::{Forwarding, missing_result};
+use highwater_gateway::forward::missing_result;
 use highwater_gateway::leader_calls::{Effect, FetchFormat, LeaderCalls, PartitionFetch, Payload};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId};
@@ -17,19 +17,17 @@ use crate::QueueTopic;
 /// Reads records, beginning at an offset. Returns at most `bytes_max` bytes, but at least one record. Returns none if the
 /// log ends there.
 pub(crate) async fn read_records(
-    broker: &Broker,
-    forwarding: &Forwarding,
+    calls: LeaderCalls<'_>,
     queue: &QueueTopic,
     offset: Offset,
     bytes_max: u32,
 ) -> Result<Vec<v1::Record>, BrokerError> {
-    read_past_gaps(offset, |next| fetch_now(broker, forwarding, queue, next, bytes_max)).await
+    read_past_gaps(offset, |next| fetch_now(calls, queue, next, bytes_max)).await
 }
 
 /// Fetches single records without a wait, from whichever node leads the queue.
 pub(crate) async fn fetch_now(
-    broker: &Broker,
-    forwarding: &Forwarding,
+    calls: LeaderCalls<'_>,
     queue: &QueueTopic,
     offset: Offset,
     bytes_max: u32,
@@ -40,7 +38,7 @@ pub(crate) async fn fetch_now(
         bytes_max: bytes_max as usize,
         format: FetchFormat::Records,
     };
-    LeaderCalls::of_node(broker, forwarding).fetch(&queue.partition_ref(), fetch).await
+    calls.fetch(&queue.partition_ref(), fetch).await
 }
 
 /// Fetches until there are records, or the log ends. An aborted transaction can fill many responses.
@@ -63,26 +61,19 @@ where
 /// Appends records with one request, either all of them or none. Returns the offset of the first one once they are
 /// durable. After `TIMEOUT`, the records may have been stored.
 pub(crate) async fn append_records(
-    broker: &Broker,
-    forwarding: &Forwarding,
+    calls: LeaderCalls<'_>,
     topic: &QueueTopic,
     records: Vec<v1::Record>,
     timeout: Duration,
 ) -> Result<Offset, BrokerError> {
     topic.check_writable()?;
     let records = Payload::Records(new_records(records)?);
-    LeaderCalls::of_node(broker, forwarding)
-        .append(&topic.partition_ref(), records, Effect::Once, timeout)
-        .await
+    calls.append(&topic.partition_ref(), records, Effect::Once, timeout).await
 }
 
 /// Returns the current start and end of a queue's log.
-pub(crate) async fn find_ends(
-    broker: &Broker,
-    forwarding: &Forwarding,
-    queue: &QueueTopic,
-) -> Result<PartitionLog, BrokerError> {
-    Ok(find_extent(broker, forwarding, queue).await?.log)
+pub(crate) async fn find_ends(calls: LeaderCalls<'_>, queue: &QueueTopic) -> Result<PartitionLog, BrokerError> {
+    Ok(find_extent(calls, queue).await?.log)
 }
 
 /// What the leader of a queue knows about its log.
@@ -94,15 +85,10 @@ pub(crate) struct Extent {
 }
 
 /// Like [`find_ends`], but also looks behind open transactions.
-pub(crate) async fn find_extent(
-    broker: &Broker,
-    forwarding: &Forwarding,
-    queue: &QueueTopic,
-) -> Result<Extent, BrokerError> {
+pub(crate) async fn find_extent(calls: LeaderCalls<'_>, queue: &QueueTopic) -> Result<Extent, BrokerError> {
     let lookups =
         [OffsetQuery::Earliest, OffsetQuery::LastStable].map(|query| OffsetLookup::new(queue.partition, query));
-    let found =
-        LeaderCalls::of_node(broker, forwarding).list_offsets(&queue.partition_ref().topic, &lookups).await?;
+    let found = calls.list_offsets(&queue.partition_ref().topic, &lookups).await?;
     let [start, end] = found.try_into().map_err(|_| missing_result())?;
     let (start, end) = (start?, end?);
     let ends = end.ends.ok_or_else(missing_result)?;
@@ -118,28 +104,11 @@ pub(crate) async fn find_extent(
 
 /// Returns where the records of a leader epoch end in a log (exclusive).
 pub(crate) async fn end_of_epoch(
-    broker: &Broker,
-    forwarding: &Forwarding,
+    calls: LeaderCalls<'_>,
     partition: PartitionId,
     epoch: LeaderEpoch,
 ) -> Result<Offset, BrokerError> {
     // Only a leader that has just been replaced does not know the epoch.
     let replaced = || BrokerError::new(ErrorCode::LeaderNotAvailable, "the partition has a newer leader");
-    find_offset(broker, forwarding, partition, OffsetQuery::EndOfEpoch(epoch)).await?.ok_or_else(replaced)
-}
-
-/// Asks the leader of a partition for an offset. Returns `None` if no record matches.
-pub(crate) async fn find_offset(
-    broker: &Broker,
-    forwarding: &Forwarding,
-    partition: PartitionId,
-    query: OffsetQuery,
-) -> Result<Option<Offset>, BrokerError> {
-    let PartitionId { topic, index } = partition;
-    let unknown = || BrokerError::new(ErrorCode::UnknownTopicId, format!("there is no topic with id {topic}"));
-    let topic = TopicRef { name: broker.cluster().topic_name(topic).ok_or_else(unknown)?, id: Some(topic) };
-    let mut found = LeaderCalls::of_node(broker, forwarding)
-        .list_offsets(&topic, &[OffsetLookup::new(index, query)])
-        .await?;
-    Ok(found.pop().ok_or_else(missing_result)??.offset)
+    calls.find_offset(partition, OffsetQuery::EndOfEpoch(epoch)).await?.ok_or_else(replaced)
 }

@@ -44,7 +44,7 @@ impl MessageSizes {
         let (log, backlog) = engine.measure(queue, asker).await?;
         if let Some(epoch) = self.epoch.filter(|_| self.epoch != log.epoch) {
             // The log may have lost its end.
-            let end = end_of_epoch(&engine.0.broker, &engine.0.forwarding, log.partition, epoch).await?;
+            let end = end_of_epoch(engine.0.calls.leader_calls(), log.partition, epoch).await?;
             self.sizes.truncate(usize::try_from(end.0 - self.first.0).unwrap_or_default());
         }
         self.epoch = log.epoch;

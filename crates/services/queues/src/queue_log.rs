@@ -264,7 +264,7 @@ impl Reader {
                     if error.code != ErrorCode::OffsetOutOfRange {
                         continue;
                     }
-                    let Ok(ends) = find_ends(&source.broker, &source.forwarding, &source.queue).await else {
+                    let Ok(ends) = find_ends(source.leader_calls(), &source.queue).await else {
                         continue;
                     };
                     state.lock().ends = ends;

@@ -95,7 +95,7 @@ async fn append(
     copies: Vec<v1::Record>,
 ) -> Result<impl Iterator<Item = Offset> + use<>, BrokerError> {
     let topic = copies_topic(&calls.broker)?;
-    let first = append_records(&calls.broker, &calls.forwarding, &topic, copies, STORE_TIMEOUT).await?;
+    let first = append_records(calls.leader_calls(), &topic, copies, STORE_TIMEOUT).await?;
     Ok((first.0..).map(Offset))
 }
 
@@ -128,7 +128,7 @@ pub(crate) async fn read_straggler(
         }
         let topic = copies_topic(&calls.broker).map_err(unreachable)?;
         // With this limit, the leader returns only the first record.
-        let found = match read_records(&calls.broker, &calls.forwarding, &topic, copy, 1).await {
+        let found = match read_records(calls.leader_calls(), &topic, copy, 1).await {
             Ok(records) if records.is_empty() => {
                 return Err(unreachable(BrokerError::new(ErrorCode::OffsetNotAvailable, "its leader is new")));
             }

@@ -90,7 +90,7 @@ impl QueueEngine {
         &self,
         stream: &QueueTopic,
     ) -> Result<(PartitionLog, ShareBacklog), BrokerError> {
-        let Extent { log, blocked } = find_extent(&self.0.broker, &self.0.forwarding, stream).await?;
+        let Extent { log, blocked } = find_extent(self.0.calls.leader_calls(), stream).await?;
         let (consumers, is_complete) = self.count_stream_consumers(std::slice::from_ref(stream)).await;
         let backlog = ShareBacklog {
             waiting: length(log),
@@ -105,13 +105,13 @@ impl QueueEngine {
     /// Counts the messages and consumers of the streams whose partitions this node leads.
     pub fn stream_lengths(&self) -> BoxFuture<'_, Vec<(Arc<Queue>, QueueLength)>> {
         Box::pin(async move {
-            let Shared { broker, forwarding, .. } = &*self.0;
+            let Shared { broker, calls, .. } = &*self.0;
             let measure = |found: QueueOnTopic| async move {
                 let (queue, topic) = (Arc::clone(&found.queue), QueueTopic::from(found));
                 if broker.partitions().leader_elsewhere(topic.name.as_str(), topic.partition).is_some() {
                     return None;
                 }
-                let log = timeout(OWN_LOG_TIMEOUT, find_ends(broker, forwarding, &topic)).await.ok()?.ok()?;
+                let log = timeout(OWN_LOG_TIMEOUT, find_ends(calls.leader_calls(), &topic)).await.ok()?.ok()?;
                 Some((topic, (queue, QueueLength { waiting: length(log), held: 0, consumers: 0 })))
             };
             let mut streams = broker.queues().queues();

@@ -106,7 +106,7 @@ impl Withdrawal {
     /// Returns whether the offset has a marker or an aborted record.
     async fn is_gap(&self, offset: Offset) -> Result<bool, BrokerError> {
         let engine = &self.engine.0;
-        let data = fetch_now(&engine.broker, &engine.forwarding, &self.queue, offset, 1).await?;
+        let data = fetch_now(engine.calls.leader_calls(), &self.queue, offset, 1).await?;
         Ok(data.records.is_empty() && data.next_offset > offset)
     }
 

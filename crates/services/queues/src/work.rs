@@ -64,7 +64,7 @@ impl WorkQueue {
     }
 
     async fn find_extent(&self) -> Result<Extent, BrokerError> {
-        find_extent(&self.queues.broker, &self.calls().forwarding, &self.topic).await
+        find_extent(self.calls().leader_calls(), &self.topic).await
     }
 
     async fn ask_leader<T>(

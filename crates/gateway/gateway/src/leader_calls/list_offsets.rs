@@ -4,14 +4,14 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_broker::{BrokerError, FoundOffset, LeaderHint, OffsetLookup, TopicRef};
+use highwater_broker::{BrokerError, FoundOffset, LeaderHint, OffsetLookup, OffsetQuery, TopicRef};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, TopicId, limits};
+use highwater_types::{ErrorCode, Offset, PartitionId, TopicId, limits};
 use tokio::time::timeout;
 
 use super::{Effect, LeaderCalls};
 use crate::convert::{self, offsets};
-use crate::forward::Within;
+use crate::forward::{Within, missing_result};
 
 /// To find an offset by its time, a leader might have to read old records from disk.
 const WITHIN: Within = Within::work(Duration::from_secs(30));
@@ -29,6 +29,20 @@ impl<'a> LeaderCalls<'a> {
         lookups: &'a [OffsetLookup],
     ) -> Result<Found, BrokerError> {
         Ok(self.list_offsets_with_id(topic, lookups).await?.1)
+    }
+
+    /// Answers one query. Returns `None` if no record matches. Cancel-safe.
+    pub async fn find_offset(
+        self,
+        PartitionId { topic, index }: PartitionId,
+        query: OffsetQuery,
+    ) -> Result<Option<Offset>, BrokerError> {
+        let unknown =
+            || BrokerError::new(ErrorCode::UnknownTopicId, format!("there is no topic with id {topic}"));
+        let topic =
+            TopicRef { name: self.broker.cluster().topic_name(topic).ok_or_else(unknown)?, id: Some(topic) };
+        let mut found = self.list_offsets(&topic, &[OffsetLookup::new(index, query)]).await?;
+        Ok(found.pop().ok_or_else(missing_result)??.offset)
     }
 
     /// Like [`LeaderCalls::list_offsets`], for one step of a call that a slow leader must not hold up.

@@ -299,8 +299,7 @@ impl QueueSession {
             if next >= last.end {
                 break;
             }
-            let records =
-                read_records(&self.broker, &self.engine.0.forwarding, &topic, next, READ_BYTES).await?;
+            let records = read_records(self.engine.0.calls.leader_calls(), &topic, next, READ_BYTES).await?;
             let Some(end) = records.last().and_then(|record| record.offset) else { break };
             next = Offset(end).next();
             for record in records {

@@ -49,15 +49,15 @@ async fn compact(
     topic: &QueueTopic,
     bytes_min: u64,
 ) -> Result<Option<u64>, BrokerError> {
-    let CoordinatorCalls { broker, forwarding } = calls;
-    let log = find_ends(broker, forwarding, topic).await?;
+    let broker = &calls.broker;
+    let log = find_ends(calls.leader_calls(), topic).await?;
     let bytes_from = |first| broker.partitions().bytes_in(log.partition, first..Offset(i64::MAX));
     if bytes_from(log.start) <= bytes_min {
         return Ok(None);
     }
     let mut next = log.start;
     while next < log.end {
-        let mut copies = read_records(broker, forwarding, topic, next, READ_BYTES).await?;
+        let mut copies = read_records(calls.leader_calls(), topic, next, READ_BYTES).await?;
         copies.retain(|copy| copy.offset < Some(log.end.0));
         let Some(last) = copies.last().and_then(|last| last.offset) else { return Ok(None) };
         let needed = keep_needed(calls, copies).await?;
@@ -116,8 +116,7 @@ async fn keep_needed_by(
 ) -> Result<Option<Offset>, BrokerError> {
     let originals = || copies.iter().map(|(copy, _)| copy.original);
     let (Some(first), Some(last)) = (originals().min(), originals().max()) else { return Ok(None) };
-    let (group, log) =
-        (GroupName::new(queue.name.as_str())?, find_ends(&calls.broker, &calls.forwarding, queue).await?);
+    let (group, log) = (GroupName::new(queue.name.as_str())?, find_ends(calls.leader_calls(), queue).await?);
     let unfinished = calls.unfinished(&group, log.partition, first..last.next()).await?;
     let (mut originals, mut records, mut staying) = (Vec::new(), Vec::new(), None);
     for (RecordCopy { original, copy }, record) in copies {

@@ -98,10 +98,10 @@ async fn copy(
     wanted: &[Offset],
     copies: &mut Vec<RecordCopy>,
 ) -> Result<(), BrokerError> {
-    let (CoordinatorCalls { broker, forwarding }, mut copied_bytes) = (calls, 0);
+    let mut copied_bytes = 0;
     let (mut batch, mut batch_bytes): (Vec<v1::Record>, usize) = (Vec::new(), 0);
     while let Some(next) = wanted.get(copies.len() + batch.len()).filter(|_| copied_bytes < COPIED_BYTES_MAX) {
-        let records = read_records(broker, forwarding, queue, *next, READ_BYTES).await?;
+        let records = read_records(calls.leader_calls(), queue, *next, READ_BYTES).await?;
         if records.first().and_then(|first| first.offset) != Some(next.0) {
             return Err(BrokerError::new(ErrorCode::OffsetNotAvailable, "the queue has a new leader"));
         }
@@ -109,7 +109,7 @@ async fn copy(
             if wanted.get(copies.len() + batch.len()).map(|next| next.0) != record.offset {
                 continue;
             }
-            let copy = copy_of(record, queue.id, broker.cluster().version());
+            let copy = copy_of(record, queue.id, calls.broker.cluster().version());
             let bytes = copy.encoded_len();
             // A message can be almost as large as a batch, so a large one gets its own.
             if batch_bytes + bytes > READ_BYTES as usize {

@@ -102,14 +102,14 @@ impl Reader {
     /// Returns the position after retention has overtaken the consumer, or after the log has got a new leader. With
     /// `durability=memory`, that leader may lack the last records, and give their offsets to new ones.
     async fn checked_position(&self) -> Result<Position, BrokerError> {
-        let Source { broker, forwarding, queue, .. } = &self.source;
-        let log = find_ends(broker, forwarding, queue).await?;
+        let queue = &self.source.queue;
+        let log = find_ends(self.source.leader_calls(), queue).await?;
         let Position { mut next, wanted_from, epoch } = self.position;
         if log.epoch < epoch || (log.epoch == epoch && next >= log.start) {
             return Err(BrokerError::new(ErrorCode::LeaderNotAvailable, "a replaced leader has answered"));
         }
         if let Some(ended) = epoch.filter(|_| log.epoch > epoch && next > log.start) {
-            next = next.min(end_of_epoch(broker, forwarding, log.partition, ended).await?);
+            next = next.min(end_of_epoch(self.source.leader_calls(), log.partition, ended).await?);
         }
         if next.max(wanted_from) < log.start {
             tracing::warn!(

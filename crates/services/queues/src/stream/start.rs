@@ -10,7 +10,7 @@ use highwater_types::{ErrorCode, Offset, TimestampMs};
 
 use super::reader::Position;
 use crate::engine::READ_BYTES;
-use crate::leader_calls::{find_ends, find_offset};
+use crate::leader_calls::find_ends;
 use crate::record_source::Source;
 
 /// The first message that a consumer of a stream wants.
@@ -30,11 +30,11 @@ pub enum StreamStart {
 
 impl StreamStart {
     pub(super) async fn find(self, source: &Source) -> Result<Position, BrokerError> {
-        let Source { broker, forwarding, queue, .. } = source;
-        let log = find_ends(broker, forwarding, queue).await?;
+        let Source { broker, queue, .. } = source;
+        let log = find_ends(source.leader_calls(), queue).await?;
         let since = |time_ms: i64| {
             let query = OffsetQuery::AtTime(TimestampMs(time_ms.max(0)));
-            find_offset(broker, forwarding, queue.partition_id(), query)
+            source.leader_calls().find_offset(queue.partition_id(), query)
         };
         let (found, wanted_from) = match self {
             Self::Next => (None, Offset::ZERO),
