@@ -2,10 +2,9 @@
 //! Windows programs do. An encoding is never guessed, because that would change names and passwords.
 
 use std::borrow::Cow;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufRead, BufReader, Cursor, Read};
 
-use encoding_rs::UTF_8;
-use encoding_rs_io::DecodeReaderBytesBuilder;
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 
 const READ_BYTES: usize = 64 << 10;
 
@@ -15,6 +14,8 @@ const READ_BYTES: usize = 64 << 10;
 pub struct NotText {
     /// Counts from 1.
     pub line: usize,
+    /// Counts characters from 1.
+    pub column: usize,
 }
 
 /// Returns the text of a whole file, without its byte order mark.
@@ -23,10 +24,10 @@ pub struct NotText {
 /// Refuses invalid characters, and the zero bytes that UTF-16 without a mark has.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     let (text, _, is_damaged) = UTF_8.decode(bytes);
-    match if is_damaged { text.find(char::REPLACEMENT_CHARACTER) } else { text.find('\0') } {
-        Some(position) => Err(NotText { line: text[..position].split('\n').count() }),
-        None => Ok(text),
-    }
+    let wrong = if is_damaged { char::REPLACEMENT_CHARACTER } else { '\0' };
+    let Some((valid, _)) = text.split_once(wrong) else { return Ok(text) };
+    let column = valid.chars().rev().take_while(|sign| *sign != '\n').count() + 1;
+    Err(NotText { line: valid.split('\n').count(), column })
 }
 
 /// Like [`decode`], for the outcome of reading a file.
@@ -40,20 +41,50 @@ pub fn text_of(read: io::Result<Vec<u8>>) -> io::Result<String> {
 /// Returns lines as they arrive, without a byte order mark. UTF-16 becomes UTF-8, and all other bytes stay as they are.
 ///
 /// # Errors
-/// Returns an error if the source cannot be read.
+/// Returns an error if the source cannot be read. The returned reader fails at damaged UTF-16.
 pub fn as_utf8(mut source: impl BufRead + 'static) -> io::Result<Box<dyn BufRead>> {
-    // The decoder waits for three bytes, and would hold back a short first line that somebody has typed.
-    if matches!(source.fill_buf()?, [] | [b'\n'] | [_, b'\n']) {
+    // Only what can be a mark waits for three bytes. A short line that somebody has typed must not.
+    let mark_bytes_max = if source.fill_buf()?.first() >= Some(&0xef) { 3 } else { 0 };
+    let mut start = Vec::new();
+    source.by_ref().take(mark_bytes_max).read_to_end(&mut start)?;
+    let (encoding, mark_bytes) = Encoding::for_bom(&start).unwrap_or((UTF_8, 0));
+    let source = Cursor::new(start.split_off(mark_bytes)).chain(source);
+    if encoding == UTF_8 {
         return Ok(Box::new(source));
     }
-    let decoder = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(source);
-    Ok(Box::new(BufReader::with_capacity(READ_BYTES, decoder)))
+    let decoder = Some(encoding.new_decoder_without_bom_handling());
+    Ok(Box::new(BufReader::with_capacity(READ_BYTES, Utf16 { source, decoder })))
+}
+
+/// The reader of `encoding_rs_io` would replace damaged characters without a word.
+struct Utf16<R> {
+    source: R,
+    /// `None` after the end.
+    decoder: Option<Decoder>,
+}
+
+impl<R: BufRead> Read for Utf16<R> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        while let Some(decoder) = &mut self.decoder {
+            let input = self.source.fill_buf()?;
+            let is_last = input.is_empty();
+            let (result, read, written) = decoder.decode_to_utf8_without_replacement(input, out, is_last);
+            self.source.consume(read);
+            self.decoder.take_if(|_| is_last);
+            if matches!(result, DecoderResult::Malformed(..)) || out[..written].contains(&0) {
+                let message = "it has the byte order mark of UTF-16 but is not valid UTF-16";
+                return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+            }
+            if written > 0 {
+                return Ok(written);
+            }
+        }
+        Ok(0)
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::{Cursor, Read as _};
-
     use super::*;
 
     fn utf16(text: &str, to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
@@ -104,11 +135,21 @@ mod tests {
     }
 
     #[test]
+    fn damaged_utf_16_is_an_error() {
+        let text = utf16(&"a\n".repeat(10_000), u16::to_le_bytes);
+        for bytes in
+            [[&text[..], b"\x00\xdc\n\0"].concat(), [&text[..], b"x"].concat(), b"\xff\xfe\0\0a\0\0\0".to_vec()]
+        {
+            assert_eq!(read(&bytes).expect_err("it is damaged, or UTF-32").kind(), io::ErrorKind::InvalidData);
+        }
+    }
+
+    #[test]
     fn a_file_that_is_no_text_is_refused_with_its_line() {
         let damaged = [utf16("a\nb\n", u16::to_le_bytes), vec![0x00, 0xdc, 0x0a, 0x00]].concat();
         let unmarked = utf16("a\n", u16::to_le_bytes).split_off(2);
         for (bytes, line) in [(damaged, 3), (unmarked, 1), (b"a\ncaf\xe9".to_vec(), 2)] {
-            assert_eq!(decode(&bytes), Err(NotText { line }));
+            assert_eq!(decode(&bytes).map_err(|error| error.line), Err(line));
         }
     }
 }

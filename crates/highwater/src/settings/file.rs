@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use highwater_server::{check_secret_file, contains_private_key};
-use highwater_types::text_file;
+use highwater_types::text_file::{self, NotText};
 use toml::de::{DeArray, DeTable, DeValue};
 
 use super::collected_values::CollectedValues;
@@ -43,9 +43,8 @@ pub(super) fn read(path: &Path, values: &mut CollectedValues) {
 fn read_bytes(path: String, bytes: &[u8], values: &mut CollectedValues) {
     let text = match text_file::decode(bytes) {
         Ok(text) => text,
-        Err(error) => {
-            let earlier_lines = "\n".repeat(error.line - 1);
-            let origin = Document::new(path, &earlier_lines).place(earlier_lines.len());
+        Err(NotText { line, column }) => {
+            let origin = Origin::File { path, line, column };
             return values.reject_file(SettingError::NotText { origin });
         }
     };
