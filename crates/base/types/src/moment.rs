@@ -2,6 +2,7 @@
 
 use jiff::civil::{self, DateTime, Time};
 use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 
 pub(crate) const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 const SECOND_NANOS: i128 = 1_000_000_000;
@@ -36,7 +37,9 @@ impl Moment {
         // ISO 8601 has neither a space before the zone, nor its name, nor a zone after a date.
         let zone = if zone.trim_start() == "UTC" { "Z" } else { zone.trim_start() };
         let (clock, length_nanos) = match clock.len() {
-            0 if matches!(zone, "" | "Z" | "z") => ("00:00", 24 * 60 * 60 * SECOND_NANOS),
+            0 if matches!(zone, "" | "Z" | "z") && !text.ends_with(['T', 't']) => {
+                ("00:00", 24 * 60 * 60 * SECOND_NANOS)
+            }
             5 => (clock, 60 * SECOND_NANOS),
             8 => (clock, SECOND_NANOS),
             bytes => (clock, SECOND_NANOS / 10_i128.pow(bytes.checked_sub("12:00:00.".len())?.min(9) as u32)),
@@ -44,9 +47,10 @@ impl Moment {
         let iso = format!("{date}T{}{zone}", &clock[..clock.len().min("12:00:00.123456789".len())]);
         let pieces = Pieces::parse(&iso).ok().filter(|pieces| pieces.time_zone_annotation().is_none())?;
         let local = pieces.date().to_datetime(pieces.time().unwrap_or(Time::midnight()));
-        let ahead_nanos =
-            pieces.to_numeric_offset().map_or(0, |offset| i128::from(offset.seconds()) * SECOND_NANOS);
-        let start_nanos = local.duration_since(EPOCH).as_nanos() - ahead_nanos;
+        // ISO 8601 allows offsets that no place has.
+        let ahead = Some(pieces.to_numeric_offset().map_or(0, Offset::seconds))
+            .filter(|ahead| ahead.abs() < 24 * 60 * 60)?;
+        let start_nanos = local.duration_since(EPOCH).as_nanos() - i128::from(ahead) * SECOND_NANOS;
         Some(Self { start_nanos, length_nanos, has_date, has_zone: !zone.is_empty() })
     }
 }
@@ -88,6 +92,9 @@ mod tests {
             "2026-05-0112:00",
             "2026-05-01 25:00",
             "2026-05-01 later",
+            "2026-05-01T",
+            "2026-05-01T12:00+24",
+            "2026-05-01T12:00-25",
             "ä:ö",
         ] {
             assert_eq!(Moment::parse(text), None, "{text}");
