@@ -309,6 +309,22 @@ async fn a_client_reads_its_own_changes_from_nodes_that_are_behind() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_lookup_leaves_a_hanging_leader_once_it_is_replaced() {
+    let node = FakeNode::new(1);
+    let running = [1, 2].map(|id| node.with_id(id).start_in_memory());
+    let mut config = ClientConfig::new(running.iter().map(|running| running.address.to_string()));
+    config.dial = node.dial_in_memory();
+    config.request_timeout = Duration::from_secs(60 * 60);
+    let admin = Client::with_config(config).expect("addresses").admin();
+    let partitions = [highwater_types::PartitionIndex(0)];
+    node.lead(0, Some(2));
+    in_time(admin.log_ends("t", &partitions)).await.expect("node 2 answers");
+    node.state().silent.insert(2);
+    node.lead(0, Some(1));
+    in_time(admin.log_ends("t", &partitions)).await.expect("node 1 answers");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_hanging_server_is_skipped_by_reads_and_changes() {
     let node = FakeNode::new(PARTITIONS);
     let running = [1, 2, 3].map(|id| node.with_id(id).start_in_memory());

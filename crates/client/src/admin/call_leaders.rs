@@ -6,7 +6,8 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_types::PartitionIndex;
+use highwater_proto::v1::ErrorDetail;
+use highwater_types::{ErrorCode, PartitionIndex};
 use tokio::time::Instant;
 use tonic::{Response, Status};
 
@@ -56,7 +57,16 @@ where
         let mut missing = None;
         for (address, indexes) in groups {
             let queries = || indexes.iter().map(|index| asked[*index].1).collect();
-            match cluster.connections.call_at(&address, timeout, |server| call(server, queries())).await {
+            let first = topic.key(asked[indexes[0]].0);
+            let outcome = tokio::select! {
+                biased;
+                outcome = cluster.connections.call_at(&address, timeout, |server| call(server, queries())) => outcome,
+                () = cluster.until_replaced(&first, &address, Duration::ZERO), if is_repeatable => {
+                    let replaced = ErrorDetail::new(ErrorCode::LeaderNotAvailable, "the partition has a new leader");
+                    Ok(indexes.iter().map(|_| Err(replaced.clone().into())).collect())
+                }
+            };
+            match outcome {
                 Ok(results) if results.len() != indexes.len() => {
                     return Err(cluster.protocol("not one result for each partition"));
                 }

@@ -10,11 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_proto::v1::{DescribeClusterRequest, DescribeTopicsRequest};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use crate::cluster::{Cluster, jittered};
+use crate::cluster::{Cluster, LeaderLocation, jittered};
 use crate::connections::Server;
 use crate::error::ClientError;
+use crate::topic::PartitionKey;
 
 /// Timeout of the first refresh. Doubles with each consecutive refresh that gets no response.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -48,6 +49,22 @@ impl Cluster {
             refresh.is_running = true;
             let cluster = Arc::clone(self);
             tokio::spawn(async move { cluster.run_refreshes().await });
+        }
+    }
+
+    /// Returns once the answer is overdue and the partition has a new leader. A paused node neither answers nor closes
+    /// its connection.
+    pub(crate) async fn until_replaced(self: &Arc<Self>, key: &PartitionKey, asked: &Arc<str>, wait: Duration) {
+        let before = self.leader_location(key);
+        sleep(wait + self.config.stall_timeout).await;
+        loop {
+            self.connections.switch_from(asked);
+            self.refresh_leaders(&key.topic);
+            sleep(self.config.stall_timeout).await;
+            let now = self.leader_location(key);
+            if now != before && matches!(&now, LeaderLocation::At(leader) if leader != asked) {
+                return;
+            }
         }
     }
 

@@ -2,18 +2,15 @@
 //!
 //! Any node serves these calls, so an outdated leader costs a hop, and never gives a wrong answer.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_types::{ErrorCode, PartitionIndex};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 use tonic::{Response, Status};
 
 use super::{KeyedTopic, Shared};
-use crate::cluster::LeaderLocation;
 use crate::connections::{Server, no_answer};
 use crate::error::ClientError;
-use crate::topic::PartitionKey;
 
 /// A former leader forwards these calls without saying so. Only a refresh ends the detour.
 const LEADERS_AGE_MAX: Duration = Duration::from_secs(10);
@@ -47,7 +44,7 @@ impl KeyedTopic {
             let result = tokio::select! {
                 biased;
                 result = cluster.connections.call_at(&address, timeout, &call) => result,
-                () = self.shared.until_replaced(&key, &address, wait) => Err(no_answer(&address, began.elapsed())),
+                () = self.shared.cluster.until_replaced(&key, &address, wait) => Err(no_answer(&address, began.elapsed())),
             };
             let Err(error) = &result else { return Called { result, is_in_doubt } };
             // A node that stops may have passed the request on.
@@ -72,23 +69,6 @@ impl Shared {
         if refreshed_at.elapsed() >= LEADERS_AGE_MAX {
             *refreshed_at = Instant::now();
             self.cluster.refresh_leaders(&self.topic.name);
-        }
-    }
-
-    /// Returns once the answer is overdue and the partition has a new leader. A paused node neither answers nor closes
-    /// its connection.
-    async fn until_replaced(&self, key: &PartitionKey, asked: &Arc<str>, wait: Duration) {
-        let cluster = &self.cluster;
-        let before = cluster.leader_location(key);
-        sleep(wait + cluster.config.stall_timeout).await;
-        loop {
-            cluster.connections.switch_from(asked);
-            cluster.refresh_leaders(&key.topic);
-            sleep(cluster.config.stall_timeout).await;
-            let now = cluster.leader_location(key);
-            if now != before && matches!(&now, LeaderLocation::At(leader) if leader != asked) {
-                return;
-            }
         }
     }
 }

@@ -61,6 +61,7 @@ impl LogService for FakeNode {
     }
 
     async fn list_offsets(&self, request: Request<ListOffsetsRequest>) -> Answer<ListOffsetsResponse> {
+        self.until_not_silent().await;
         let state = self.state();
         let find = |query: OffsetQuery| {
             let partition = query.partition;
