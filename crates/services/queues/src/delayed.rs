@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::{Broker, BrokerError, TopicRef};
-use highwater_gateway::leader_calls::{FetchFormat, PartitionFetch};
+use highwater_gateway::leader_calls::PartitionFetch;
 use highwater_proto::v1;
 use highwater_routing::{HostId, Queue};
 use highwater_types::limits::DELAY_LEVELS;
@@ -233,12 +233,7 @@ impl QueueEngine {
         offset: Offset,
     ) -> Result<Vec<v1::Record>, BrokerError> {
         let (calls, partition) = (self.0.calls.leader_calls(), &level.partition_ref());
-        let fetch = |offset| PartitionFetch {
-            offset,
-            wait: FETCH_WAIT,
-            bytes_max: READ_BYTES as usize,
-            format: FetchFormat::Records,
-        };
+        let fetch = |offset| PartitionFetch { wait: FETCH_WAIT, ..PartitionFetch::records(offset, READ_BYTES) };
         // Do not ask another leader: two nodes would then deliver the messages.
         read_past_gaps(offset, |next| calls.fetch_one(None, partition, fetch(next))).await
     }

@@ -8,7 +8,7 @@ use highwater_consumer_groups::share::{Gaps, PartitionLog};
 use highwater_gateway::convert::new_records;
 use highwater_gateway::convert::record_format::FetchedRecords;
 use highwater_gateway::forward::missing_result;
-use highwater_gateway::leader_calls::{Effect, FetchFormat, LeaderCalls, PartitionFetch, Payload};
+use highwater_gateway::leader_calls::{Effect, LeaderCalls, PartitionFetch, Payload};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId};
 
@@ -32,12 +32,7 @@ pub(crate) async fn fetch_now(
     offset: Offset,
     bytes_max: u32,
 ) -> Result<FetchedRecords, BrokerError> {
-    let fetch = PartitionFetch {
-        offset,
-        wait: Duration::ZERO,
-        bytes_max: bytes_max as usize,
-        format: FetchFormat::Records,
-    };
+    let fetch = PartitionFetch::records(offset, bytes_max);
     calls.fetch(&queue.partition_ref(), fetch).await
 }
 

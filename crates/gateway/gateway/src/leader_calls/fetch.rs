@@ -46,6 +46,13 @@ pub struct PartitionFetch {
     pub format: FetchFormat,
 }
 
+impl PartitionFetch {
+    /// Returns a fetch of single records that does not wait.
+    pub fn records(offset: Offset, bytes_max: u32) -> Self {
+        Self { offset, wait: Duration::ZERO, bytes_max: bytes_max as usize, format: FetchFormat::Records }
+    }
+}
+
 /// What this node has read from one partition.
 pub(crate) struct LocalFetch {
     pub(crate) topic_id: Option<TopicId>,

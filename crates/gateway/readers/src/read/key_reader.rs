@@ -7,15 +7,12 @@ use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
 use highwater_broker::{BrokerError, KeyQuery};
 use highwater_proto::internal::v1::{ReadKeyRequest, ReadKeyResponse};
-use highwater_proto::v1;
 use tokio::time::Instant;
 
 use super::lost_records::epoch_or_0;
-use super::page::Offer;
 use super::page_reader::{FETCH_BYTES_MAX, SEARCH_TIME};
 use super::{PAGE_RECORDS_MAX, Page, PageOptions, Position, Topic, wait_time};
 use crate::ReadSession;
-use highwater_gateway::convert::encoded_records::stored;
 use highwater_gateway::leader_calls::KeyRead;
 use highwater_gateway::{convert, to};
 
@@ -98,8 +95,11 @@ impl KeyFilter {
         session.rights().require(to::Consume, &topic.name)?;
 
         let mut page = Page { _memory: Some(session.outbound().count(data.size_bytes)), ..Page::default() };
-        let left_at = fill(&mut page, &topic.name, at.partition, data.records, options).await;
-        let next = left_at.unwrap_or(data.next_offset.0);
+        let left = page
+            .take_records((&topic.name, at.partition), data.records, options, Instant::now() + SEARCH_TIME)
+            .await;
+        let (next, error) = left.unwrap_or((data.next_offset.0, None));
+        page.errors.extend(error);
         page.has_advanced = page.scanned > 0 || page.errors.is_empty();
         page.remaining = data.end.0.abs_diff(next);
         (page.held_back, page.is_at_end) = (data.held_back, page.remaining == 0);
@@ -107,36 +107,4 @@ impl KeyFilter {
         at.leader_epoch = epoch_or_0(data.leader_epoch);
         Ok(page)
     }
-}
-
-/// Returns the offset of the first record for which there was no room or no time.
-async fn fill(
-    page: &mut Page,
-    topic: &str,
-    partition: u32,
-    records: Vec<v1::Record>,
-    options: &PageOptions,
-) -> Option<i64> {
-    let count = records.len();
-    let (records, verdicts) = match &options.judge {
-        Some(judge) if count > 0 => judge(records, Instant::now() + SEARCH_TIME).await,
-        _ => (records, vec![true; count]),
-    };
-    let mut verdicts = verdicts.into_iter();
-    for record in records {
-        let offset = record.offset();
-        let Some(matches) = verdicts.next().filter(|_| !page.is_full) else { return Some(offset) };
-        if matches {
-            match page.offer(stored(topic, partition, record), options) {
-                Offer::Taken => {}
-                Offer::NoRoom => return Some(offset),
-                Offer::TooLarge(error) => {
-                    page.errors.push(error);
-                    return Some(offset);
-                }
-            }
-        }
-        page.scanned += 1;
-    }
-    None
 }

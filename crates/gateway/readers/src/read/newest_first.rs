@@ -9,7 +9,6 @@ mod window;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use highwater_access::Transfer;
@@ -29,7 +28,7 @@ use crate::ReadSession;
 use crate::start_offset::place;
 use highwater_gateway::convert::record_format::FetchedRecords;
 use highwater_gateway::forward::missing_result;
-use highwater_gateway::leader_calls::{FetchFormat, PartitionFetch};
+use highwater_gateway::leader_calls::PartitionFetch;
 use highwater_gateway::to;
 
 /// Hides the time of a round trip to a leader. Each of the fetches can take a megabyte.
@@ -226,13 +225,7 @@ impl NewestFirstReader {
         let Self { session, topic, places, .. } = self;
         let partition = places[lane].partition;
         let offsets = window.last_of(merge.unread(lane));
-        let bytes_max = window.fetch_bytes() as usize;
-        let fetch = PartitionFetch {
-            offset: offsets.start,
-            wait: Duration::ZERO,
-            bytes_max,
-            format: FetchFormat::Records,
-        };
+        let fetch = PartitionFetch::records(offsets.start, window.fetch_bytes());
         Box::pin(async move {
             let data =
                 async { session.leader_calls().fetch_once(&topic.partition(partition)?, fetch).await }.await;

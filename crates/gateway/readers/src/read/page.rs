@@ -12,6 +12,7 @@ use super::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, at_most};
 use highwater_gateway::MessageLimit;
 use highwater_gateway::convert::broker_error::detail;
 use highwater_gateway::convert::encoded_records;
+use highwater_gateway::convert::record_format::detach;
 
 /// What gRPC's clients accept by default. Under a higher limit, a page ends with the record that reaches this size.
 pub(super) const PAGE_BYTES: usize = limits::GRPC_CLIENT_MESSAGE_BYTES;
@@ -73,6 +74,9 @@ pub struct Page {
     pub(super) _memory: Option<OutboundBytes>,
 }
 
+/// The offset of the first record that a page has not examined, and an error if it fits into no page.
+type LeftOver = (i64, Option<BrokerError>);
+
 /// What became of a record that was offered to a page.
 pub(super) enum Offer {
     Taken,
@@ -102,6 +106,38 @@ impl Page {
         }
         self.records.push(record);
         Offer::Taken
+    }
+
+    /// Takes the records of a partition that match, until there is no room, or a search has no time left.
+    pub(super) async fn take_records(
+        &mut self,
+        (topic, partition): (&str, u32),
+        records: Vec<v1::Record>,
+        options: &PageOptions,
+        deadline: Instant,
+    ) -> Option<LeftOver> {
+        let count = records.len();
+        let (records, verdicts) = match &options.judge {
+            Some(judge) if count > 0 && !self.is_full => judge(records, deadline).await,
+            _ => (records, vec![true; count]),
+        };
+        let mut verdicts = verdicts.into_iter();
+        for mut record in records {
+            let offset = record.offset();
+            let Some(matches) = verdicts.next().filter(|_| !self.is_full) else { return Some((offset, None)) };
+            if matches {
+                if options.judge.is_some() {
+                    detach(&mut record);
+                }
+                match self.offer(encoded_records::stored(topic, partition, record), options) {
+                    Offer::Taken => {}
+                    Offer::NoRoom => return Some((offset, None)),
+                    Offer::TooLarge(error) => return Some((offset, Some(error))),
+                }
+            }
+            self.scanned += 1;
+        }
+        None
     }
 
     /// Moves records from the front of `encoded` into the page, until it is full or one fits into no page.

@@ -20,9 +20,9 @@ use highwater_types::{ErrorCode, PartitionIndex};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::lost_records::{Reliance, epoch_or_0};
-use super::page::{Offer, Page, PageOptions, Survey, too_large};
+use super::page::{Page, PageOptions, Survey, too_large};
 use crate::ReadSession;
-use highwater_gateway::convert::record_format::{FetchedRecords, detach};
+use highwater_gateway::convert::record_format::FetchedRecords;
 use highwater_gateway::convert::{self, encoded_records};
 use highwater_gateway::forward::{LeaderPart, missing_result};
 use highwater_gateway::leader_calls::FetchFormat;
@@ -488,30 +488,13 @@ impl<'a> Draft<'a> {
 
     /// Returns the offset of the first record for which there was no room or no time.
     async fn add_records(&mut self, topic: &str, at: &mut Position, records: Vec<v1::Record>) -> Option<i64> {
-        let (options, count) = (self.options, records.len());
-        let (records, verdicts) = match &options.judge {
-            Some(judge) if count > 0 && !self.page.is_full => judge(records, self.deadline).await,
-            _ => (records, vec![true; count]),
-        };
-        let mut verdicts = verdicts.into_iter();
-        for mut record in records {
-            let offset = record.offset();
-            let Some(matches) = verdicts.next().filter(|_| !self.page.is_full) else { return Some(offset) };
-            if matches {
-                if options.judge.is_some() {
-                    detach(&mut record);
-                }
-                match self.page.offer(encoded_records::stored(topic, at.partition, record), options) {
-                    Offer::Taken => at.first_in_page = at.first_in_page.or(Some(offset)),
-                    Offer::NoRoom => return Some(offset),
-                    Offer::TooLarge(error) => {
-                        at.state = State::Failed(error);
-                        return Some(offset);
-                    }
-                }
-            }
-            self.page.scanned += 1;
+        let before = self.page.records.len();
+        let left = self.page.take_records((topic, at.partition), records, self.options, self.deadline).await;
+        at.first_in_page = at.first_in_page.or(self.page.records.get(before).map(|first| first.offset));
+        let (offset, error) = left?;
+        if let Some(error) = error {
+            at.state = State::Failed(error);
         }
-        None
+        Some(offset)
     }
 }

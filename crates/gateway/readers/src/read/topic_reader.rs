@@ -17,7 +17,7 @@ use super::{Page, PageOptions, PageReader, Position, Topic};
 use crate::ReadSession;
 use crate::start_offset::place;
 use highwater_gateway::forward::missing_result;
-use highwater_gateway::leader_calls::{FetchFormat, PartitionFetch};
+use highwater_gateway::leader_calls::PartitionFetch;
 use highwater_gateway::{convert, to};
 
 /// Keeps a cursor small enough for the head of an HTTP request.
@@ -303,12 +303,7 @@ async fn fetch_offsets(
     from: Offset,
     max_bytes: u32,
 ) -> Result<FetchedOffsets, BrokerError> {
-    let fetch = PartitionFetch {
-        offset: from,
-        wait: Duration::ZERO,
-        bytes_max: max_bytes as usize,
-        format: FetchFormat::Records,
-    };
+    let fetch = PartitionFetch::records(from, max_bytes);
     let mut meter = session.meter(Transfer::Consume);
     meter.ready().await;
     let fetched = session.leader_calls().fetch(&topic.partition(partition)?, fetch).await?;

@@ -1,7 +1,6 @@
 //! Finds the offset at which a consumer starts to read a stream.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use highwater_broker::{BrokerError, OffsetQuery};
 use highwater_gateway::leader_calls::{FetchFormat, PartitionFetch};
@@ -58,12 +57,8 @@ async fn last_batch(source: &Source, mut unsearched: Range<Offset>) -> Result<Op
         let from = Offset(unsearched.end.0.saturating_sub(step)).max(unsearched.start);
         let mut offset = from;
         while offset < unsearched.end {
-            let query = PartitionFetch {
-                offset,
-                wait: Duration::ZERO,
-                bytes_max: READ_BYTES as usize,
-                format: FetchFormat::Batches,
-            };
+            let query =
+                PartitionFetch { format: FetchFormat::Batches, ..PartitionFetch::records(offset, READ_BYTES) };
             let data = match source.fetch(query).await {
                 Ok(data) if data.next_offset > offset => data,
                 Err(error) if error.code != ErrorCode::OffsetOutOfRange => return Err(error),
