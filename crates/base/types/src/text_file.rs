@@ -24,8 +24,8 @@ pub struct NotText {
 /// Refuses invalid characters, and the zero bytes that UTF-16 without a mark has.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     let (text, _, is_damaged) = UTF_8.decode(bytes);
-    let wrong = if is_damaged { char::REPLACEMENT_CHARACTER } else { '\0' };
-    let Some((valid, _)) = text.split_once(wrong) else { return Ok(text) };
+    let wrong = if is_damaged { text.find(['\0', char::REPLACEMENT_CHARACTER]) } else { text.find('\0') };
+    let Some(valid) = wrong.map(|position| &text[..position]) else { return Ok(text) };
     let column = valid.chars().rev().take_while(|sign| *sign != '\n').count() + 1;
     Err(NotText { line: valid.split('\n').count(), column })
 }
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn a_file_that_is_no_text_is_refused_with_its_line() {
         let damaged = [utf16("a\nb\n", u16::to_le_bytes), vec![0x00, 0xdc, 0x0a, 0x00]].concat();
-        let unmarked = utf16("a\n", u16::to_le_bytes).split_off(2);
+        let unmarked = utf16("a\né", u16::to_le_bytes).split_off(2);
         for (bytes, line) in [(damaged, 3), (unmarked, 1), (b"a\ncaf\xe9".to_vec(), 2)] {
             assert_eq!(decode(&bytes).map_err(|error| error.line), Err(line));
         }
