@@ -18,7 +18,7 @@ use highwater_node_runtime::error::BrokerError;
 use highwater_node_runtime::node_fault::NodeFault;
 use highwater_node_runtime::node_report::{NodeReport, ReplicaRole};
 use highwater_types::{ClusterId, ErrorCode, Gather as _, NodeId, PartitionId};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep};
 
 use super::{Admin, Balancing, ClusterReports};
 
@@ -26,6 +26,8 @@ use super::{Admin, Balancing, ClusterReports};
 const REPORT_DEADLINE: Duration = Duration::from_secs(2);
 /// Timeout for fetching the report from a node that seems unreachable.
 const UNREACHABLE_DEADLINE: Duration = Duration::from_millis(500);
+/// How often a report that is overdue looks whether its node still answers pings.
+const PING_CHECK: Duration = Duration::from_millis(100);
 
 /// The status needs only examples. The next ones show once these are mended.
 const UNMATCHABLE_RULES_MAX: usize = 10;
@@ -207,14 +209,26 @@ impl Admin {
             let message = format!("node {} does not say where it can be reached", node.id);
             return Err(BrokerError::new(ErrorCode::Unavailable, message));
         };
-        let deadline =
-            if self.replicas.host().is_reachable(node.id) { REPORT_DEADLINE } else { UNREACHABLE_DEADLINE };
-        let mut report =
-            timeout(deadline, self.remote.report(node.id, address)).await.unwrap_or_else(|_| {
-                let ms = deadline.as_millis();
-                let message = format!("node {} at {address} did not answer within {ms} ms", node.id);
-                Err(BrokerError::new(ErrorCode::Unavailable, message))
-            })?;
+        // A node that is paused during the call stops answering pings long before the deadline.
+        let silence = async {
+            let began = Instant::now();
+            sleep(UNREACHABLE_DEADLINE).await;
+            while began.elapsed() < REPORT_DEADLINE {
+                if !self.replicas.host().is_reachable(node.id) {
+                    return UNREACHABLE_DEADLINE;
+                }
+                sleep(PING_CHECK).await;
+            }
+            REPORT_DEADLINE
+        };
+        let mut report = tokio::select! {
+            biased;
+            report = self.remote.report(node.id, address) => report?,
+            waited = silence => {
+                let message = format!("node {} at {address} did not answer within {} ms", node.id, waited.as_millis());
+                return Err(BrokerError::new(ErrorCode::Unavailable, message));
+            }
+        };
         // If no ping passes in any direction, only this report shows that the node is running.
         if self
             .replicas

@@ -309,7 +309,7 @@ impl<'a> LeaderCalls<'a> {
     }
 
     /// Waits for a read of what one node knows, as long as that node answers pings.
-    pub(crate) async fn while_reachable<T>(
+    pub async fn while_reachable<T>(
         self,
         node: &LeaderHint,
         read: impl Future<Output = Result<T, BrokerError>>,

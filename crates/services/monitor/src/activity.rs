@@ -208,8 +208,7 @@ impl Monitor {
         if node == self.node() {
             return Some(self.own_report(request).await);
         }
-        let other = self.broker.cluster().reachable_node(node)?;
-        self.forwarding.call(&other, Effect::Read, request.clone(), Within::work(TIMEOUT)).await.ok()
+        self.ask(node, request.clone()).await.ok()
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use highwater_gateway::forward::{Origin, Within};
-use highwater_gateway::leader_calls::Effect;
+use highwater_gateway::leader_calls::{Effect, LeaderCalls};
 use highwater_proto::UnaryCall;
 use highwater_proto::v1::ErrorDetail;
 use highwater_types::{ErrorCode, NodeId};
@@ -44,6 +44,7 @@ impl Monitor {
         let missing = || format!("the part of node {node} is missing, because it does not answer");
         let other = self.broker.cluster().reachable_node(node).ok_or_else(missing)?;
         let call = self.forwarding.call(&other, Effect::Read, request, Within::work(TIMEOUT));
+        let call = LeaderCalls::of_node(&self.broker, &self.forwarding).while_reachable(&other, call);
         timeout(TIMEOUT, call).await.ok().and_then(Result::ok).ok_or_else(missing)
     }
 }
