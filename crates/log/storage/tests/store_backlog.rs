@@ -9,6 +9,7 @@ use highwater_storage::disk::{Disk, SimDisk};
 use highwater_storage::journal::JournalOptions;
 use highwater_storage::raft_log::ReserveError;
 use highwater_storage::{Durability, NewPayload, Payload, RaftLog, Store, checkpoint, layout};
+use highwater_types::random::split_mix;
 
 use crate::support::*;
 
@@ -67,6 +68,12 @@ impl Node {
         self.commit(NewPayload::Ready(Payload::Control(b"idle ".repeat(2000).into()))).await;
     }
 
+    /// Like [`Node::add_idle_state`], with as many bytes that a checkpoint cannot compress.
+    async fn add_random_idle_state(&self, mut seed: u64) {
+        let state: Vec<u8> = (0..1250).flat_map(|_| split_mix(&mut seed).to_le_bytes()).collect();
+        self.commit(NewPayload::Ready(Payload::Control(state.into()))).await;
+    }
+
     fn has_extra_reserve(&self) -> bool {
         self.disk.exists(Path::new(layout::EXTRA_RESERVE)).unwrap()
     }
@@ -108,11 +115,7 @@ async fn a_disk_that_runs_short_gets_the_extra_reserve_back() {
 async fn checkpoints_with_much_idle_state_are_rarer() {
     let node = Node::new(1);
     let usual = node.write_until(Node::is_checkpoint_due).await;
-    // A checkpoint cannot compress this state.
-    let mut seed = 1;
-    let state: Vec<u8> =
-        (0..1250).flat_map(|_| highwater_types::random::split_mix(&mut seed).to_le_bytes()).collect();
-    node.commit(NewPayload::Ready(Payload::Control(state.into()))).await;
+    node.add_random_idle_state(1).await;
     node.store.checkpoint().await.unwrap();
     let spaced = node.write_until(Node::is_checkpoint_due).await;
     assert!(spaced > 4 * usual && !node.is_busy(), "{spaced} batches instead of {usual}");
@@ -201,8 +204,8 @@ async fn after_a_large_checkpoint_an_optional_one_waits() {
     let node = Node::with_journal(1, JournalOptions { bytes_max: 64 << 20, ..small_journal() });
     node.store.checkpoint().await.unwrap();
     assert!(node.store.is_checkpoint_affordable().await);
-    for _ in 0..100 {
-        node.add_idle_state().await;
+    for seed in 0..100 {
+        node.add_random_idle_state(seed).await;
     }
     node.store.checkpoint().await.unwrap();
     assert!(!node.store.is_checkpoint_affordable().await);
