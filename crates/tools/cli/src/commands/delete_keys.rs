@@ -149,7 +149,7 @@ async fn find(
 fn lines(input: &[u8]) -> Result<Keys, CliError> {
     let mut text = Vec::new();
     let read = as_utf8(io::Cursor::new(input.to_vec())).and_then(|mut lines| lines.read_to_end(&mut text));
-    read.expect("memory can be read");
+    read.map_err(|cause| CliError::Unreadable { name: "the keys".to_owned(), cause })?;
     // Such keys would match nothing, and the values would stay.
     if text.contains(&0) {
         return Err(CliError::Options {
@@ -183,5 +183,6 @@ mod tests {
             assert_eq!(lines(input).unwrap(), Keys::from(["ada", "zoë"].map(Bytes::from)));
         }
         assert!(lines(&little[2..]).is_err());
+        assert!(lines(&little[..little.len() - 1]).is_err(), "half of a character");
     }
 }
