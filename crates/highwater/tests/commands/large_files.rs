@@ -38,6 +38,34 @@ fn a_diff_of_as_many_queues_as_a_cluster_can_have_takes_at_most_twenty_times_the
     assert!(peak <= 20 * queues.len(), "{peak} bytes for a file of {}", queues.len());
 }
 
+/// Returns a section with `count` objects, whose names are as short as they can be.
+fn densest(section: &str, count: usize, rest_of_line: &str) -> String {
+    let signs: Vec<char> = ('a'..='z').chain('A'..='Z').chain('0'..='9').collect();
+    let name = |number: usize| {
+        String::from_iter([number / 62 / 62, number / 62 % 62, number % 62].map(|at| signs[at]))
+    };
+    let lines: String = (0..count).map(|number| format!("{}{rest_of_line}\n", name(number))).collect();
+    format!("[{section}]\n{lines}")
+}
+
+/// The program's own memory is that for a file whose plan just fills a pipe.
+fn assert_growth_of_at_most_twenty_times(section: &str, count: usize, rest_of_line: &str) {
+    let small = densest(section, 8000, rest_of_line);
+    let large = densest(section, count, rest_of_line);
+    let growth = peak_of_diff(&large).saturating_sub(peak_of_diff(&small));
+    assert!(growth <= 20 * (large.len() - small.len()), "{growth} more bytes for a file of {}", large.len());
+}
+
+#[test]
+fn the_densest_file_of_queues_takes_at_most_twenty_times_its_size() {
+    assert_growth_of_at_most_twenty_times("queues", 190_000, "={}");
+}
+
+#[test]
+fn a_dense_file_of_quotas_takes_at_most_twenty_times_its_size() {
+    assert_growth_of_at_most_twenty_times("client_ids", 100_000, ".quota.produce=1");
+}
+
 #[test]
 fn a_file_with_more_rules_than_a_cluster_can_have_is_refused_before_it_is_planned() {
     let (folder, node) = started();

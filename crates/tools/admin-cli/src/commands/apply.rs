@@ -20,6 +20,7 @@ mod files;
 mod objects;
 mod pieces;
 mod plan;
+mod problems;
 mod read;
 
 use std::path::PathBuf;
@@ -31,15 +32,14 @@ use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::{counted, escaped, print_json, print_text, say};
 use highwater_client::Client;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 pub use self::at_start::ApplyAtStart;
-use self::change::Change;
 use self::current::Current;
-use self::document::{Problem, refused};
 use self::files::Files;
 use self::objects::Objects;
-use self::plan::Scope;
+use self::plan::{Plan, Scope};
+use self::problems::Problems;
 use self::read::Passwords;
 
 #[derive(Debug, Args)]
@@ -76,39 +76,56 @@ pub struct DiffArgs {
     unlisted: bool,
 }
 
-/// The output as JSON. It borrows the plan, because a tree of JSON values would take several times its memory.
+/// The output as JSON.
 #[derive(Serialize)]
 struct Report<'a> {
-    changes: &'a [Change],
+    #[serde(serialize_with = "serialize_changes")]
+    changes: &'a Plan<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     unlisted: Option<&'a [String]>,
 }
 
+fn serialize_changes<S: Serializer>(plan: &Plan<'_>, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(plan.changes())
+}
+
 pub async fn apply(args: &ApplyArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    let (_, changes) = read_and_plan(&args.files, Scope::Everything, !args.allow_destructive, client).await?;
-    execute::run(&changes, client).await?;
+    let (objects, mut problems) = read(&args.files, Scope::Everything, client).await;
+    let plan = plan(&objects, Scope::Everything, client, &mut problems).await?;
+    for change in plan.changes().filter(|change| !args.allow_destructive && !change.dangers.is_empty()) {
+        let dangers = change.dangers.join(", and ");
+        let message = format!("{} {}: {dangers}; that needs --allow-destructive", change.kind, change.name);
+        problems.add(&change.place, message);
+    }
+    problems.refuse()?;
+    execute::run(&plan, client).await?;
     match format {
-        OutputFormat::Json => print_json(&Report { changes: &changes, unlisted: None }),
-        OutputFormat::Table if changes.is_empty() => print_text("nothing to change\n"),
-        OutputFormat::Table => {
-            print_text(&format!("{}applied {}\n", lines(&changes), counted(changes.len() as u64, "change")))
-        }
+        OutputFormat::Json => print_json(&Report { changes: &plan, unlisted: None }),
+        OutputFormat::Table => match print_changes(&plan)? {
+            0 => print_text("nothing to change\n"),
+            count => print_text(&format!("applied {}\n", counted(count, "change"))),
+        },
     }
 }
 
 pub async fn diff(args: &DiffArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    let (objects, changes) = read_and_plan(&args.files, Scope::Preview, false, client).await?;
+    let (objects, mut problems) = read(&args.files, Scope::Preview, client).await;
+    let plan = plan(&objects, Scope::Preview, client, &mut problems).await?;
+    problems.refuse()?;
     let unlisted = if args.unlisted { Current::of_all(client).await?.unlisted(&objects) } else { Vec::new() };
     match format {
         OutputFormat::Json => {
-            print_json(&Report { changes: &changes, unlisted: args.unlisted.then_some(&unlisted) })?;
+            print_json(&Report { changes: &plan, unlisted: args.unlisted.then_some(&unlisted) })?
         }
         OutputFormat::Table => {
-            let unlisted: String = unlisted.iter().map(|object| format!("? {}\n", escaped(object))).collect();
-            print_text(&(lines(&changes) + &unlisted))?;
+            print_changes(&plan)?;
+            print_text(&unlisted.iter().map(|object| format!("? {}\n", escaped(object))).collect::<String>())?;
         }
     }
-    if changes.is_empty() { Ok(()) } else { Err(CliError::Differs { objects: changes.len() }) }
+    match plan.changes().count() {
+        0 => Ok(()),
+        objects => Err(CliError::Differs { objects }),
+    }
 }
 
 pub async fn export(client: &Client) -> Result<(), CliError> {
@@ -124,42 +141,55 @@ pub async fn export(client: &Client) -> Result<(), CliError> {
     print_text(&export::text(&current))
 }
 
-/// Names the problems of the files together with those that only the cluster shows.
-async fn read_and_plan(
-    files: &FileArgs,
-    scope: Scope,
-    refuses_dangers: bool,
-    client: &Client,
-) -> Result<(Objects, Vec<Change>), CliError> {
+async fn read(files: &FileArgs, scope: Scope, client: &Client) -> (Objects, Problems) {
     let files = Files::find(&files.paths, files.recursive);
     for directory in &files.left_out {
         let directory = directory.display().to_string();
         say(&format!("warning: the files in {} are left out; --recursive reads them", escaped(&directory)));
     }
-    let (mut objects, mut problems) = read::all(&files, Passwords::Read);
+    let (objects, problems) = read::all(&files, Passwords::Read);
     // A pipeline that may not compare passwords is usually not given them either.
-    if scope == Scope::Preview && !problems.is_empty() {
-        let without = read::all(&files, Passwords::Skipped);
-        if without.1.len() < problems.len()
-            && client.admin().has_password(ADMIN, "").await.is_err_and(|error| scope.does_without(&error))
-        {
-            (objects, problems) = without;
-        }
+    if scope == Scope::Preview
+        && problems.count() > 0
+        && client.admin().has_password(ADMIN, "").await.is_err_and(|error| scope.does_without(&error))
+    {
+        drop(objects);
+        return read::all(&files, Passwords::Skipped);
     }
-    let plan = match plan::all(&objects, scope, client).await {
-        Ok(plan) => plan,
-        Err(error) if problems.is_empty() => return Err(error),
-        Err(_) => return Err(refused(problems)),
-    };
-    problems.extend(plan.problems);
-    for change in plan.changes.iter().filter(|change| refuses_dangers && !change.dangers.is_empty()) {
-        let dangers = change.dangers.join(", and ");
-        let message = format!("{} {}: {dangers}; that needs --allow-destructive", change.kind, change.name);
-        problems.push(Problem { place: change.place.clone(), message });
-    }
-    if problems.is_empty() { Ok((objects, plan.changes)) } else { Err(refused(problems)) }
+    (objects, problems)
 }
 
-fn lines(changes: &[Change]) -> String {
-    changes.iter().map(Change::to_string).collect()
+/// Adds the problems that only the cluster shows to those of the files.
+async fn plan<'a>(
+    objects: &'a Objects,
+    scope: Scope,
+    client: &Client,
+    problems: &mut Problems,
+) -> Result<Plan<'a>, CliError> {
+    let has_own_problems = problems.count() > 0;
+    let planned = match plan::other_clusters(objects, &client.admin()).await {
+        Ok(others) => {
+            if !others.is_empty() {
+                problems.extend(others);
+                problems.refuse()?;
+            }
+            Plan::of(objects, scope, client, problems).await
+        }
+        Err(error) => Err(error),
+    };
+    // The files can be mended while the cluster does not answer.
+    if planned.is_err() && has_own_problems {
+        problems.refuse()?;
+    }
+    Ok(planned?)
+}
+
+/// Returns how many there are.
+fn print_changes(plan: &Plan<'_>) -> Result<u64, CliError> {
+    let mut count = 0;
+    for change in plan.changes() {
+        print_text(&change.to_string())?;
+        count += 1;
+    }
+    Ok(count)
 }

@@ -12,9 +12,10 @@ use highwater_types::dynamic_settings::CLUSTER_NAME;
 use highwater_types::{ClusterId, ErrorCode, LogThrottle};
 use tokio::time::{Instant, sleep};
 
-use super::document::{Problem, refused};
 use super::files::Files;
 use super::objects::Objects;
+use super::plan::{Plan, Scope};
+use super::problems::{Problem, Problems};
 use super::{execute, plan, read};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -31,11 +32,8 @@ impl ApplyAtStart {
     pub fn read(path: &Path) -> Result<Self, CliError> {
         let files = Files::find(&[path.to_owned()], false);
         let (objects, problems) = read::all(&files, read::Passwords::Read);
-        if problems.is_empty() {
-            Ok(Self { objects, left_out: files.left_out })
-        } else {
-            Err(refused(problems))
-        }
+        problems.refuse()?;
+        Ok(Self { objects, left_out: files.left_out })
     }
 
     /// Names the subdirectories whose files are not read.
@@ -89,12 +87,11 @@ impl ApplyAtStart {
             tracing::warn!("apply.file creates nothing: {place}: {message}");
             return Ok(());
         }
-        let plan = plan::all(&self.objects, plan::Scope::Missing, client).await?;
-        if !plan.problems.is_empty() {
-            return Err(refused(plan.problems));
-        }
-        execute::run(&plan.changes, client).await?;
-        tracing::info!(created = plan.changes.len(), "the objects of apply.file exist");
+        let mut problems = Problems::default();
+        let plan = Plan::of(&self.objects, Scope::Missing, client, &mut problems).await?;
+        problems.refuse()?;
+        execute::run(&plan, client).await?;
+        tracing::info!(created = plan.changes().count(), "the objects of apply.file exist");
         Ok(())
     }
 

@@ -7,8 +7,8 @@ use highwater_cli::output::escaped;
 use highwater_client::v1;
 use serde::Serialize;
 
-use super::document::Place;
 use super::objects::Topic;
+use super::problems::Place;
 
 #[derive(Serialize)]
 pub(super) struct Change {
@@ -22,6 +22,9 @@ pub(super) struct Change {
     pub(super) place: Place,
     #[serde(skip)]
     pub(super) steps: Vec<Step>,
+    /// Why the object cannot be changed as the files want it.
+    #[serde(skip)]
+    pub(super) refusals: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
@@ -35,27 +38,27 @@ pub(super) enum Action {
 /// `None` means that the setting is not set.
 #[derive(Serialize)]
 pub(super) struct Difference {
-    name: Box<str>,
-    old: Option<Box<str>>,
-    new: Option<Box<str>>,
+    name: String,
+    old: Option<String>,
+    new: Option<String>,
 }
 
-/// One call. It is kept small, because a plan can have one for each of 200,000 topics.
+/// One call.
 pub(super) enum Step {
-    CreateTopic(Topic),
-    AlterTopic(Box<v1::AlterTopicConfigsRequest>),
-    AddPartitions(Box<v1::AddPartitionsRequest>),
+    CreateTopic(Arc<Topic>),
+    AlterTopic(v1::AlterTopicConfigsRequest),
+    AddPartitions(v1::AddPartitionsRequest),
     /// A queue comes in a later round than the one that gets its dead letters.
     CreateQueue {
-        request: Arc<v1::CreateQueueRequest>,
-        round: usize,
+        request: v1::CreateQueueRequest,
+        round: u32,
     },
-    AlterQueue(Box<v1::AlterQueueRequest>),
+    AlterQueue(v1::AlterQueueRequest),
     ChangeRules {
         add: Vec<v1::AccessRule>,
         remove: Vec<v1::AccessRule>,
     },
-    SetQuota(Box<v1::Quota>),
+    SetQuota(v1::Quota),
     SetPassword(String),
     DeleteUser,
     DeleteQueue,
@@ -66,14 +69,21 @@ pub(super) enum Step {
 
 impl Change {
     pub(super) fn new(kind: &'static str, name: &str, action: Action, place: &Place) -> Self {
-        let (name, place) = (name.to_owned(), place.clone());
-        Self { kind, name, action, settings: Vec::new(), dangers: Vec::new(), place, steps: Vec::new() }
+        Self {
+            kind,
+            name: name.to_owned(),
+            action,
+            settings: Vec::new(),
+            dangers: Vec::new(),
+            place: place.clone(),
+            steps: Vec::new(),
+            refusals: Vec::new(),
+        }
     }
 
     /// Notes a setting if it changes. Returns whether it does.
     pub(super) fn compare(&mut self, name: &str, old: Option<String>, new: Option<String>) -> bool {
         let differs = old != new;
-        let (old, new) = (old.map(Box::from), new.map(Box::from));
         self.settings.extend(differs.then(|| Difference { name: name.into(), old, new }));
         differs
     }

@@ -6,14 +6,17 @@ use highwater_access::plain_user;
 use highwater_client::v1::quota::Entity;
 use highwater_client::v1::{ConfigEntry, ConfigSource, CreateQueueRequest, TopicDescription};
 use highwater_client::{Admin, Client, ClientError};
-use highwater_types::topic_config::Setting;
+use highwater_types::topic_config::{DELETION_PROTECTION, Setting};
 use highwater_types::{ConfigOverrides, ErrorCode};
 
 use super::objects::{Limits, Objects, Rule, may_take_dead_letters};
 
+/// A description has all settings and all partitions of its topic, so only few are kept at a time.
+const DESCRIPTIONS_MAX: usize = 100;
+
 #[derive(Default)]
 pub(super) struct Current {
-    pub(super) topics: BTreeMap<String, TopicDescription>,
+    pub(super) topics: BTreeMap<String, CurrentTopic>,
     /// Whether a default replication factor is still going to grow. Only known for an export.
     pub(super) has_few_nodes: bool,
     /// Those of the virtual host `/`.
@@ -25,6 +28,16 @@ pub(super) struct Current {
     /// Everybody with a password, a rule or a quota.
     pub(super) users: BTreeMap<String, CurrentUser>,
     pub(super) client_ids: BTreeMap<String, Limits>,
+}
+
+pub(super) struct CurrentTopic {
+    pub(super) id: String,
+    pub(super) partitions: usize,
+    pub(super) replicas: u32,
+    pub(super) is_protected: bool,
+    pub(super) own: ConfigOverrides,
+    /// The cluster's defaults that are in effect for it.
+    pub(super) inherited: ConfigOverrides,
 }
 
 pub(super) struct Queue {
@@ -46,16 +59,22 @@ impl Current {
     /// Reads what a plan for these objects needs.
     pub(super) async fn of(objects: &Objects, client: &Client) -> Result<Self, ClientError> {
         let (mut current, admin) = (Self::default(), client.admin());
-        let mut names: BTreeSet<&String> = objects.topics.keys().collect();
         if !objects.queues.is_empty() || !objects.topics.is_empty() {
             current.read_queues(&admin).await?;
-            // A new queue takes over the topic with its name.
-            let wanted = objects.queues.values().filter_map(|listed| listed.wanted.as_ref());
-            let queues = wanted.flat_map(|queue| [&queue.name, &queue.dead_letter_queue]);
-            names.extend(queues.filter(|name| !current.queues.contains_key(*name)));
         }
-        if !names.is_empty() {
-            current.read_topics(&admin, |name| names.contains(name)).await?;
+        // A new queue takes over the topic with its name.
+        let is_new = |name: &&str| !current.queues.contains_key(*name);
+        let wanted =
+            || objects.queues.iter().filter_map(|(name, listed)| Some((&**name, listed.wanted.as_ref()?)));
+        let targets = wanted().map(|(_, queue)| queue.dead_letter_queue.as_str());
+        let targets: BTreeSet<&str> = targets.filter(|name| !name.is_empty()).filter(is_new).collect();
+        if !objects.topics.is_empty() || !targets.is_empty() || wanted().any(|(name, _)| is_new(&name)) {
+            let is_named = |name: &str| {
+                objects.topics.contains_key(name)
+                    || targets.contains(name)
+                    || (objects.queues.contains_key(name) && is_new(&name))
+            };
+            current.topics = read_topics(&admin, is_named).await?;
         }
         current.check_absent(objects, &admin).await?;
         if !objects.users.is_empty() || !objects.client_ids.is_empty() {
@@ -70,8 +89,7 @@ impl Current {
         current.read_queues(&admin).await?;
         current.keep_complete_queues();
         current.has_few_nodes = admin.describe_cluster().await?.nodes.len() < 3;
-        let queue_topics = std::mem::take(&mut current.queue_topics);
-        current.read_topics(&admin, |name| !queue_topics.contains_key(name)).await?;
+        current.topics = read_topics(&admin, |name| !current.queue_topics.contains_key(name)).await?;
         current.read_access(&admin).await?;
         Ok(current)
     }
@@ -80,11 +98,13 @@ impl Current {
     pub(super) fn unlisted(&self, objects: &Objects) -> Vec<String> {
         let wanted = objects.queues.values().filter_map(|listed| listed.wanted.as_ref());
         let targets: BTreeSet<&String> = wanted.map(|queue| &queue.dead_letter_queue).collect();
-        let topics = self.topics.keys().filter(|name| !objects.topics.contains_key(*name));
-        let queues =
-            self.queues.keys().filter(|name| !objects.queues.contains_key(*name) && !targets.contains(name));
-        let users = self.users.keys().filter(|name| !objects.users.contains_key(*name));
-        let client_ids = self.client_ids.keys().filter(|name| !objects.client_ids.contains_key(*name));
+        let topics = self.topics.keys().filter(|name| !objects.topics.contains_key(name.as_str()));
+        let queues = self
+            .queues
+            .keys()
+            .filter(|name| !objects.queues.contains_key(name.as_str()) && !targets.contains(name));
+        let users = self.users.keys().filter(|name| !objects.users.contains_key(name.as_str()));
+        let client_ids = self.client_ids.keys().filter(|name| !objects.client_ids.contains_key(name.as_str()));
         (topics.map(|name| format!("topic {name}")))
             .chain(queues.map(|name| format!("queue {name}")))
             .chain(users.map(|name| format!("user {name}")))
@@ -97,11 +117,11 @@ impl Current {
         let topics = objects
             .topics
             .iter()
-            .filter(|(name, listed)| listed.wanted.is_none() && !self.topics.contains_key(*name));
-        admin.describe_topics(&topics.map(|(name, _)| name.clone()).collect::<Vec<_>>()).await?;
+            .filter(|(name, listed)| listed.wanted.is_none() && !self.topics.contains_key(&***name));
+        admin.describe_topics(&topics.map(|(name, _)| name.to_string()).collect::<Vec<_>>()).await?;
         for (name, listed) in &objects.queues {
             if listed.wanted.is_none()
-                && !self.queues.contains_key(name)
+                && !self.queues.contains_key(&**name)
                 && let Err(error) = admin.describe_queue(name).await
                 && error.code() != Some(ErrorCode::UnknownQueue)
             {
@@ -127,17 +147,6 @@ impl Current {
             self.queues_left_out += dangling.len();
             dangling.iter().for_each(|name| _ = self.queues.remove(name));
         }
-    }
-
-    async fn read_topics(
-        &mut self,
-        admin: &Admin,
-        is_wanted: impl Fn(&String) -> bool,
-    ) -> Result<(), ClientError> {
-        let all = admin.list_topics("", false).await?.into_iter().map(|topic| topic.name);
-        let described = admin.describe_topics(&all.filter(is_wanted).collect::<Vec<_>>()).await?;
-        self.topics = described.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
-        Ok(())
     }
 
     async fn read_queues(&mut self, admin: &Admin) -> Result<(), ClientError> {
@@ -183,6 +192,34 @@ impl Current {
             }
         }
         Ok(())
+    }
+}
+
+async fn read_topics(
+    admin: &Admin,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<BTreeMap<String, CurrentTopic>, ClientError> {
+    let all = admin.list_topics("", false).await?.into_iter().map(|topic| topic.name);
+    let names: Vec<String> = all.filter(|name| is_wanted(name)).collect();
+    let mut topics = BTreeMap::new();
+    for names in names.chunks(DESCRIPTIONS_MAX) {
+        let described = admin.describe_topics(names).await?;
+        topics.extend(described.into_iter().map(|topic| (topic.name.clone(), CurrentTopic::of(topic))));
+    }
+    Ok(topics)
+}
+
+impl CurrentTopic {
+    fn of(topic: TopicDescription) -> Self {
+        let protects = |entry: &ConfigEntry| entry.name == DELETION_PROTECTION && entry.value == "true";
+        Self {
+            id: topic.topic_id,
+            partitions: topic.partitions.len(),
+            replicas: topic.replication_factor,
+            is_protected: topic.configs.iter().any(protects),
+            own: overrides(&topic.configs, ConfigSource::Topic),
+            inherited: overrides(&topic.configs, ConfigSource::Cluster),
+        }
     }
 }
 

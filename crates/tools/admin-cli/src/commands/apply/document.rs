@@ -4,48 +4,17 @@ use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
 
-use highwater_cli::error::CliError;
-use highwater_cli::output::escaped;
 use highwater_types::topic_config::nearest;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::problems::{Place, Problem};
+
 /// Only a piece with one huge object is this large. It leaves room for a user with all rules that a cluster can have.
 const PIECE_BYTES_MAX: usize = 1 << 20;
 
-/// Line 0 stands for the whole file.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
-    pub(super) file: Arc<str>,
-    pub(super) line: usize,
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.line == 0 { self.file.fmt(f) } else { write!(f, "{}:{}", self.file, self.line) }
-    }
-}
-
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Problem {
-    pub(super) place: Place,
-    pub(super) message: String,
-}
-
-/// Lists the problems in the order of their lines.
-pub(super) fn refused(mut problems: Vec<Problem>) -> CliError {
-    /// A file of another format has a problem in each line.
-    const LISTED_MAX: usize = 200;
-    problems.sort();
-    // Several pieces of a file can have the same faulty header.
-    problems.dedup();
-    let more = (problems.len() > LISTED_MAX).then(|| format!("and {} more", problems.len() - LISTED_MAX));
-    let line = |Problem { place, message }| escaped(&format!("{place}: {message}")).to_string();
-    CliError::FilesRefused { problems: problems.into_iter().take(LISTED_MAX).map(line).chain(more).collect() }
-}
-
 pub(super) struct Document {
-    file: Arc<str>,
+    file: Arc<String>,
     /// Byte positions at which the lines end.
     line_ends: Vec<usize>,
     /// See [`Piece::lines`](super::pieces::Piece::lines).
@@ -54,7 +23,7 @@ pub(super) struct Document {
 }
 
 impl Document {
-    pub(super) fn new(file: Arc<str>, bytes: &[u8], lines: Vec<usize>) -> Self {
+    pub(super) fn new(file: Arc<String>, bytes: &[u8], lines: Vec<usize>) -> Self {
         let line_ends = (0..).zip(bytes).filter(|(_, byte)| **byte == b'\n').map(|(end, _)| end).collect();
         Self { file, line_ends, lines, problems: RefCell::default() }
     }

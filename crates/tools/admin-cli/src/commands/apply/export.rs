@@ -1,8 +1,8 @@
 //! Writes what the cluster has as a file for `apply`: sorted, and without defaults or secrets.
 
-use highwater_client::v1::{ConfigSource, ResourceKind};
+use highwater_client::v1::ResourceKind;
 
-use super::current::{Current, overrides};
+use super::current::Current;
 use super::objects::{Limits, RESOURCES, Rule, config_text, queue_settings, size_text};
 use crate::commands::acl::operation_name;
 
@@ -12,15 +12,15 @@ pub(super) fn text(current: &Current) -> String {
         text += &format!("{}[{kind}.{}]\n{lines}", if text.is_empty() { "" } else { "\n" }, key(name));
     };
     for (name, topic) in &current.topics {
-        let config = overrides(&topic.configs, ConfigSource::Topic);
-        let config = config
+        let config = topic
+            .own
             .iter()
             .map(|(name, text)| format!("config.{} = {}\n", key(name), value(&config_text(name, text))));
-        let partitions = topic.partitions.len();
+        let partitions = topic.partitions;
         // The file must still fit when the cluster has grown.
         let replicas = match current.has_few_nodes {
             true => String::new(),
-            false => format!("replicas = {}\n", topic.replication_factor),
+            false => format!("replicas = {}\n", topic.replicas),
         };
         section("topics", name, format!("partitions = {partitions}\n{replicas}{}", config.collect::<String>()));
     }

@@ -1,6 +1,6 @@
 //! The objects that files can describe, in a form in which equal ones compare as equal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_client::v1::{
@@ -9,7 +9,7 @@ use highwater_client::v1::{
 use highwater_types::ConfigOverrides;
 use highwater_types::limits::ROUTING_NAME_BYTES_MAX;
 
-use super::document::Place;
+use super::problems::Place;
 
 /// The keys that name the resource of a rule.
 pub(super) const RESOURCES: [(&str, ResourceKind); 5] = [
@@ -30,26 +30,30 @@ pub(super) const OVERFLOWS: [(&str, QueueOverflow); 3] = [
 pub(super) struct Objects {
     /// The names or ids of the cluster that the files are for.
     pub(super) clusters: Vec<(Place, String)>,
-    pub(super) topics: BTreeMap<String, Listed<Topic>>,
-    pub(super) queues: BTreeMap<String, Listed<Arc<CreateQueueRequest>>>,
-    pub(super) users: BTreeMap<String, Listed<User>>,
+    pub(super) topics: Listing<Topic>,
+    /// Without their names, so that equal queues can share their settings.
+    pub(super) queues: Listing<CreateQueueRequest>,
+    pub(super) users: Listing<User>,
     /// The quotas of Kafka's client ids.
-    pub(super) client_ids: BTreeMap<String, Listed<Limits>>,
+    pub(super) client_ids: Listing<Limits>,
 }
+
+/// The objects of one kind. A file can list one in seven bytes, so each should take little more than a hundred here.
+pub(super) type Listing<T> = BTreeMap<Box<str>, Listed<T>>;
 
 pub(super) struct Listed<T> {
     pub(super) place: Place,
     /// `None` if it must be absent.
-    pub(super) wanted: Option<T>,
+    pub(super) wanted: Option<Arc<T>>,
 }
 
 /// A missing number means the cluster's default for a new topic, and no change for an existing one.
-#[derive(Clone)]
+#[derive(PartialEq, Eq, Hash)]
 pub(super) struct Topic {
     pub(super) partitions: Option<u32>,
     pub(super) replicas: Option<u32>,
     /// With canonical values. A map would take half a kilobyte for each topic.
-    pub(super) config: Arc<[(String, String)]>,
+    pub(super) config: Box<[(String, String)]>,
 }
 
 impl Topic {
@@ -68,23 +72,24 @@ impl Topic {
     }
 }
 
-#[derive(Default)]
+#[derive(Default, PartialEq, Eq, Hash)]
 pub(super) struct User {
     /// Without one, the user keeps the password that it has, if any.
     pub(super) password: Option<String>,
-    pub(super) rules: BTreeSet<Rule>,
+    /// Sorted, and each once.
+    pub(super) rules: Box<[Rule]>,
     pub(super) quota: Limits,
 }
 
 /// Bytes per second. 0 means no limit.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(super) struct Limits {
     pub(super) produce: u64,
     pub(super) consume: u64,
 }
 
 /// An access rule without its user. Sorted so that the operations on one resource are adjacent.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Rule {
     pub(super) deny: bool,
     pub(super) resource: ResourceKind,

@@ -10,7 +10,7 @@ use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
 
 /// The average size of a piece.
-const PIECE_BYTES: usize = 64 << 10;
+const PIECE_BYTES: usize = 8 << 10;
 
 /// Some lines of a file.
 #[derive(Default, Clone)]

@@ -1,20 +1,26 @@
 //! Compares the listed objects with the cluster. Changes nothing.
+//!
+//! A change takes half a kilobyte, and a file can ask for 200,000. So a plan keeps only what the cluster has said, and
+//! derives the changes from that for each pass: to check them, to make them, and to print them.
 
 mod queues;
 mod topics;
 mod users;
 
+use std::collections::BTreeSet;
+
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use highwater_cli::error::CliError;
 use highwater_client::v1::{AddPartitionsRequest, AlterTopicConfigsRequest, CreateTopicRequest};
 use highwater_client::{Admin, Client, ClientError, ErrorCode};
+use highwater_types::ConfigOverrides;
 
+use self::queues::NewQueue;
 use super::change::{Action, Change, Step};
 use super::current::Current;
-use super::document::{Place, Problem};
 use super::execute::CALLS_AT_ONCE;
 use super::objects::Objects;
+use super::problems::{Problem, Problems};
 
 /// Which differences count.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,26 +32,89 @@ pub(super) enum Scope {
     Missing,
 }
 
-#[derive(Default)]
-pub(super) struct Plan {
-    pub(super) changes: Vec<Change>,
-    /// What cannot be changed as the files want it.
-    pub(super) problems: Vec<Problem>,
+pub(super) struct Plan<'a> {
+    objects: &'a Objects,
+    scope: Scope,
+    current: Current,
+    /// The cluster's defaults for topics. Only read if the settings of a topic change.
+    defaults: ConfigOverrides,
+    /// In the order of their creation.
+    new_queues: Vec<NewQueue<'a>>,
+    /// The users who already have the password that the files give them.
+    current_passwords: BTreeSet<&'a str>,
 }
 
-pub(super) async fn all(objects: &Objects, scope: Scope, client: &Client) -> Result<Plan, CliError> {
-    let (mut plan, admin) = (Plan::default(), client.admin());
-    plan.problems = other_clusters(objects, &admin).await?;
-    if !plan.problems.is_empty() {
-        return Ok(plan);
+impl<'a> Plan<'a> {
+    /// Adds to `problems` what cannot be changed as the files want it.
+    pub(super) async fn of(
+        objects: &'a Objects,
+        scope: Scope,
+        client: &Client,
+        problems: &mut Problems,
+    ) -> Result<Self, ClientError> {
+        let admin = client.admin();
+        let current = Current::of(objects, client).await?;
+        let plan = Self {
+            objects,
+            scope,
+            defaults: topics::cluster_defaults(objects, &current, scope, &admin).await?,
+            new_queues: queues::in_rounds(objects, &current),
+            current_passwords: users::current_passwords(objects, &current, scope, &admin).await?,
+            current,
+        };
+        topics::check_new_names(&plan, problems);
+        plan.validate(&admin, problems).await?;
+        Ok(plan)
     }
-    let current = Current::of(objects, client).await?;
-    topics::plan(objects, &current, scope, &admin, &mut plan).await?;
-    queues::plan(objects, &current, scope, &mut plan);
-    users::plan(objects, &current, scope, &admin, &mut plan).await?;
-    plan.changes.retain(|change| scope != Scope::Missing || change.action == Action::Create);
-    plan.validate(scope, &admin).await?;
-    Ok(plan)
+
+    /// Returns the same changes each time.
+    pub(super) fn changes(&self) -> impl Iterator<Item = Change> {
+        self.comparisons().filter(|change| self.includes(change))
+    }
+
+    /// Also returns those that have nothing to do.
+    fn comparisons(&self) -> impl Iterator<Item = Change> {
+        topics::changes(self).chain(queues::changes(self)).chain(users::changes(self))
+    }
+
+    fn includes(&self, change: &Change) -> bool {
+        !change.steps.is_empty() && (self.scope != Scope::Missing || change.action == Action::Create)
+    }
+
+    /// Collects the refusals, and lets the cluster check the calls that it can try without a change.
+    async fn validate(&self, admin: &Admin, problems: &mut Problems) -> Result<(), ClientError> {
+        let mut comparisons = self.comparisons();
+        let mut tries = FuturesUnordered::new();
+        loop {
+            while tries.len() < CALLS_AT_ONCE
+                && let Some(mut change) = comparisons.next()
+            {
+                change.refusals.drain(..).for_each(|message| problems.add(&change.place, message));
+                if self.includes(&change) {
+                    tries.push(self.problems_of(change, admin));
+                }
+            }
+            let Some(found) = tries.next().await else { return Ok(()) };
+            problems.extend(found?);
+        }
+    }
+
+    async fn problems_of(&self, change: Change, admin: &Admin) -> Result<Vec<Problem>, ClientError> {
+        let mut problems = Vec::new();
+        for step in change.steps {
+            match try_out(&change.name, step, self.scope, admin).await {
+                Err(error) if self.scope.does_without(&error) => {}
+                Err(error @ ClientError::Api(_)) if !error.is_retriable() => {
+                    let object = format!("{} {}: ", change.kind, change.name);
+                    let cause = error.to_string();
+                    let message = if cause.starts_with(&object) { cause } else { object + &cause };
+                    problems.push(Problem { place: change.place.clone(), message });
+                }
+                tried => tried?,
+            }
+        }
+        Ok(problems)
+    }
 }
 
 /// Returns a problem for each file that names another cluster.
@@ -72,46 +141,7 @@ impl Scope {
     }
 }
 
-impl Plan {
-    /// Adds a change, unless it has nothing to do. Spare capacity would double the size of a large plan.
-    fn add(&mut self, mut change: Change) {
-        if !change.steps.is_empty() {
-            change.settings.shrink_to_fit();
-            change.steps.shrink_to_fit();
-            self.changes.push(change);
-        }
-    }
-
-    fn refuse(&mut self, place: &Place, message: String) {
-        self.problems.push(Problem { place: place.clone(), message });
-    }
-
-    /// Lets the cluster check the calls that it can try without a change.
-    async fn validate(&mut self, scope: Scope, admin: &Admin) -> Result<(), ClientError> {
-        let (mut tries, changes) = (FuturesUnordered::new(), &self.changes);
-        let steps: Vec<_> =
-            changes.iter().flat_map(|change| change.steps.iter().map(move |step| (change, step))).collect();
-        let mut steps = steps.into_iter();
-        loop {
-            // A call takes kilobytes, so it is created only when it is due.
-            for (change, step) in steps.by_ref().take(CALLS_AT_ONCE - tries.len()) {
-                tries.push(async move { (change, try_out(&change.name, step, scope, admin).await) });
-            }
-            let Some((Change { kind, name, place, .. }, tried)) = tries.next().await else { return Ok(()) };
-            match tried {
-                Err(error) if scope.does_without(&error) => {}
-                Err(error @ ClientError::Api(_)) if !error.is_retriable() => {
-                    let (object, cause) = (format!("{kind} {name}: "), error.to_string());
-                    let message = if cause.starts_with(&object) { cause } else { object + &cause };
-                    self.problems.push(Problem { place: place.clone(), message });
-                }
-                tried => tried?,
-            }
-        }
-    }
-}
-
-async fn try_out(name: &str, step: &Step, scope: Scope, admin: &Admin) -> Result<(), ClientError> {
+async fn try_out(name: &str, step: Step, scope: Scope, admin: &Admin) -> Result<(), ClientError> {
     let validate_only = true;
     match step {
         // Another starting node may just have created it.
@@ -122,12 +152,11 @@ async fn try_out(name: &str, step: &Step, scope: Scope, admin: &Admin) -> Result
         Step::CreateTopic(topic) => {
             admin.create_topic(CreateTopicRequest { validate_only, ..topic.request(name) }).await.map(drop)
         }
-        Step::AlterTopic(request) => admin
-            .alter_topic_configs(AlterTopicConfigsRequest { validate_only, ..*request.clone() })
-            .await
-            .map(drop),
+        Step::AlterTopic(request) => {
+            admin.alter_topic_configs(AlterTopicConfigsRequest { validate_only, ..request }).await.map(drop)
+        }
         Step::AddPartitions(request) => {
-            admin.add_partitions(AddPartitionsRequest { validate_only, ..*request.clone() }).await.map(drop)
+            admin.add_partitions(AddPartitionsRequest { validate_only, ..request }).await.map(drop)
         }
         _ => Ok(()),
     }

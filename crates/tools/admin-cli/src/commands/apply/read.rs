@@ -1,7 +1,8 @@
 //! Reads the files, and finds all problems that need no cluster. Only objects without a problem are returned.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeSet, HashSet};
+use std::hash::Hash;
 use std::path::Path;
 use std::sync::Arc;
 use std::{env, io};
@@ -18,13 +19,14 @@ use highwater_types::time_text::parse_duration;
 use highwater_types::topic_config::Setting;
 use highwater_types::{ConfigOverrides, TopicName};
 
-use super::document::{Document, Field, Place, Problem};
+use super::document::{Document, Field};
 use super::files::{Files, contents};
 use super::objects::{
-    Limits, Listed, OVERFLOWS, Objects, RESOURCES, Rule, Topic, User, default_overflow, has_routing_length,
-    is_queue_name, may_take_dead_letters,
+    Limits, Listed, Listing, OVERFLOWS, Objects, RESOURCES, Rule, Topic, User, default_overflow,
+    has_routing_length, is_queue_name, may_take_dead_letters,
 };
 use super::pieces::{Piece, split};
+use super::problems::{Place, Problem, Problems};
 use crate::commands::acl::access_rule;
 
 /// Each queue has a topic, so the partitions bound both.
@@ -38,78 +40,85 @@ pub(super) enum Passwords {
     Skipped,
 }
 
-pub(super) fn all(files: &Files, passwords: Passwords) -> (Objects, Vec<Problem>) {
-    let problem = |path: &Path, message| Problem {
-        place: Place { file: path.display().to_string().into(), line: 0 },
-        message,
-    };
-    let unreadable = |path: &Path, error: &io::Error| problem(path, format!("cannot be read: {error}"));
-    let mut problems: Vec<_> = files.unreadable.iter().map(|(path, error)| unreadable(path, error)).collect();
+pub(super) fn all(files: &Files, passwords: Passwords) -> (Objects, Problems) {
+    let whole = |path: &Path| Place { file: path.display().to_string().into(), line: 0 };
+    let mut problems = Problems::default();
+    for (path, error) in &files.unreadable {
+        problems.add(&whole(path), format!("cannot be read: {error}"));
+    }
     let mut objects = Objects::default();
+    let mut totals = Totals::default();
     for file in &files.paths {
+        let place = whole(file);
         let pieces = match contents(file).map(|bytes| decode(&bytes).map(|text| split(&text))) {
             Ok(Ok(pieces)) => pieces,
             Ok(Err(error)) => {
-                let mut not_text = problem(file, "this is not UTF-8 text".to_owned());
-                not_text.place.line = error.line;
-                problems.push(not_text);
+                problems.add(&Place { line: error.line, ..place }, "this is not UTF-8 text".to_owned());
                 continue;
             }
             Err(error) => {
-                problems.push(unreadable(file, &error));
+                problems.add(&place, format!("cannot be read: {error}"));
                 continue;
             }
         };
-        let count = pieces.len();
-        for (done, piece) in (1..).zip(pieces) {
-            problems.extend(read_piece(file, piece, passwords, &mut objects));
-            let listed =
-                objects.topics.len() + objects.queues.len() + objects.users.len() + objects.client_ids.len();
-            let rules: usize =
-                objects.users.values().flat_map(|user| &user.wanted).map(|user| user.rules.len()).sum();
-            if rules > ACCESS_RULES_MAX {
-                let message = format!(
-                    "the files list more than the {ACCESS_RULES_MAX} access rules that a cluster can have; each operation counts"
-                );
-                problems.push(problem(file, message));
+        for piece in pieces {
+            problems.extend(read_piece(file, piece, passwords, &mut objects, &mut totals));
+            let excess = totals.excess(&objects);
+            if excess.is_some() || problems.count() > OBJECTS_MAX {
+                excess.into_iter().for_each(|message| problems.add(&place, message));
                 return (Objects::default(), problems);
-            }
-            // Adding up the partitions visits all topics.
-            if done == count || listed > OBJECTS_MAX || problems.len() > OBJECTS_MAX {
-                let excess = excess(&objects, listed).map(|message| problem(file, message));
-                if excess.is_some() || done < count {
-                    problems.extend(excess);
-                    return (Objects::default(), problems);
-                }
             }
         }
     }
     (objects, problems)
 }
 
-/// Says what no cluster could have. The cluster would say so too, but only after a call for each object.
-fn excess(objects: &Objects, listed: usize) -> Option<String> {
-    let topics = objects.topics.values().filter_map(|listed| listed.wanted.as_ref());
-    let partitions: u64 = topics.map(|topic| u64::from(topic.partitions.unwrap_or(1))).sum();
-    if partitions > PARTITIONS_PER_CLUSTER_MAX.into() {
-        return Some(format!(
-            "the topics have more than the {PARTITIONS_PER_CLUSTER_MAX} partitions that a cluster can have"
-        ));
-    }
-    (listed > OBJECTS_MAX)
-        .then(|| format!("the files list more than the {OBJECTS_MAX} objects that a cluster can have"))
+/// Sums over all objects that have been read.
+#[derive(Default)]
+struct Totals {
+    partitions: u64,
+    rules: usize,
 }
 
-fn read_piece(path: &Path, piece: Piece, passwords: Passwords, objects: &mut Objects) -> Vec<Problem> {
+impl Totals {
+    /// Says what no cluster could have. The cluster would say so too, but only after a call for each object.
+    fn excess(&self, objects: &Objects) -> Option<String> {
+        if self.rules > ACCESS_RULES_MAX {
+            return Some(format!(
+                "the files list more than the {ACCESS_RULES_MAX} access rules that a cluster can have; each operation counts"
+            ));
+        }
+        if self.partitions > PARTITIONS_PER_CLUSTER_MAX.into() {
+            return Some(format!(
+                "the topics have more than the {PARTITIONS_PER_CLUSTER_MAX} partitions that a cluster can have"
+            ));
+        }
+        let listed =
+            objects.topics.len() + objects.queues.len() + objects.users.len() + objects.client_ids.len();
+        (listed > OBJECTS_MAX)
+            .then(|| format!("the files list more than the {OBJECTS_MAX} objects that a cluster can have"))
+    }
+}
+
+fn read_piece(
+    path: &Path,
+    piece: Piece,
+    passwords: Passwords,
+    objects: &mut Objects,
+    totals: &mut Totals,
+) -> Vec<Problem> {
     let document = Document::new(path.display().to_string().into(), piece.text.as_bytes(), piece.lines);
     if let Some(parsed) = document.parse(&piece.text) {
         let [cluster, topics, queues, users, client_ids] =
             document.root(&parsed).keys(["cluster", "topics", "queues", "users", "client_ids"]);
         objects.clusters.extend(cluster.and_then(|field| Some((field.place(), field.text()?))));
-        list(entries(topics), &mut objects.topics, topic);
-        list(entries(queues), &mut objects.queues, |field| Arc::new(queue(field)));
+        let topics = list(entries(topics), &mut objects.topics, topic);
+        totals.partitions += topics.iter().map(|topic| u64::from(topic.partitions.unwrap_or(1))).sum::<u64>();
+        list(entries(queues), &mut objects.queues, queue);
         let users = entries(users).map(|field| field.with_key(plain_user(field.key)));
-        list(users, &mut objects.users, |field| user(field, path.parent().unwrap_or(path), passwords));
+        let users =
+            list(users, &mut objects.users, |field| user(field, path.parent().unwrap_or(path), passwords));
+        totals.rules += users.iter().map(|user| user.rules.len()).sum::<usize>();
         list(entries(client_ids), &mut objects.client_ids, client_id);
     }
     document.into_problems()
@@ -119,11 +128,14 @@ fn entries(section: Option<Field<'_>>) -> impl Iterator<Item = Field<'_>> {
     section.into_iter().flat_map(Field::entries)
 }
 
-fn list<'a, T>(
+/// Returns the wanted objects that it has added. Equal ones share their memory.
+fn list<'a, T: Eq + Hash>(
     fields: impl Iterator<Item = Field<'a>>,
-    all: &mut BTreeMap<String, Listed<T>>,
+    all: &mut Listing<T>,
     read: impl Fn(Field<'_>) -> T,
-) {
+) -> Vec<Arc<T>> {
+    let mut added = Vec::new();
+    let mut distinct: HashSet<Arc<T>> = HashSet::new();
     for field in fields {
         let problems = field.document.problem_count();
         let object = read(field);
@@ -132,16 +144,21 @@ fn list<'a, T>(
         if is_absent && entries.len() > 1 {
             field.reject::<()>(format!("{} is absent, so it cannot have other keys", field.key));
         }
-        match all.entry(field.key.to_owned()) {
+        match all.entry(field.key.into()) {
             Entry::Occupied(first) => {
                 _ = field.reject::<()>(format!("{} is also in {}", field.key, first.get().place))
             }
             Entry::Vacant(free) if field.document.problem_count() == problems => {
-                free.insert(Listed { place: field.place(), wanted: (!is_absent).then_some(object) });
+                let object = distinct.get(&object).cloned().unwrap_or_else(|| Arc::new(object));
+                distinct.insert(Arc::clone(&object));
+                let wanted = (!is_absent).then_some(object);
+                added.extend(wanted.clone());
+                free.insert(Listed { place: field.place(), wanted });
             }
             Entry::Vacant(_) => {}
         }
     }
+    added
 }
 
 fn topic(field: Field<'_>) -> Topic {
@@ -218,7 +235,7 @@ fn queue(field: Field<'_>) -> CreateQueueRequest {
         field.parse("routing-key or header:NAME", |text| is_source(text).then(|| text.to_owned()))
     });
     let mut queue = CreateQueueRequest {
-        name: field.key.to_owned(),
+        name: String::new(),
         dead_letter_queue: target.unwrap_or_default(),
         delivery_limit: delivery_limit.and_then(|field| number(field, 0, u32::MAX)),
         message_ttl_ms: ttl.and_then(|field| milliseconds(field, 0)),
@@ -252,7 +269,8 @@ fn user(field: Field<'_>, directory: &Path, passwords: Passwords) -> User {
     let lists = [(allow, false), (deny, true)].into_iter().filter_map(|(list, deny)| Some((list?, deny)));
     let rules =
         lists.flat_map(|(list, deny)| list.elements().into_iter().flat_map(move |field| rules(field, deny)));
-    User { password, rules: rules.collect(), quota: quota.map(limits).unwrap_or_default() }
+    let rules = rules.collect::<BTreeSet<_>>().into_iter().collect();
+    User { password, rules, quota: quota.map(limits).unwrap_or_default() }
 }
 
 fn password(source: Field<'_>, read: impl FnOnce(&str) -> io::Result<String>) -> Option<String> {

@@ -1,5 +1,7 @@
 //! Plans the changes of passwords, rules and quotas. No password is ever shown.
 
+use std::collections::BTreeSet;
+
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use highwater_access::{
     QuotaEntity, QuotaKind, why_login_is_unmatchable, why_name_is_unmatchable, why_topic_is_unmatchable,
@@ -18,44 +20,43 @@ use crate::commands::apply::execute::CALLS_AT_ONCE;
 use crate::commands::apply::objects::{Limits, Listed, Objects, User, size_text};
 use crate::commands::quota::quota_of;
 
-pub(super) async fn plan(
-    objects: &Objects,
+pub(super) fn changes(plan: &Plan<'_>) -> impl Iterator<Item = Change> {
+    let users = plan.objects.users.iter().map(|(name, listed)| user(name, listed, plan));
+    users.chain(plan.objects.client_ids.iter().map(|(name, listed)| client_id(name, listed, plan)))
+}
+
+/// Returns the users whose password need not be set.
+pub(super) async fn current_passwords<'a>(
+    objects: &'a Objects,
     current: &Current,
     scope: Scope,
     admin: &Admin,
-    plan: &mut Plan,
-) -> Result<(), ClientError> {
-    for (name, Listed { place, wanted }) in &objects.users {
-        if let Some(reason) =
-            wanted.as_ref().and_then(|new| why_unmatchable(name, new, current.users.get(name)))
-        {
-            plan.refuse(place, reason);
-        }
-    }
-    let users: Vec<_> = objects
-        .users
-        .iter()
-        .map(|(name, listed)| user(name, listed, current.users.get(name), scope, admin))
-        .collect();
-    let changes: Vec<Change> = stream::iter(users).buffered(CALLS_AT_ONCE).try_collect().await?;
-    changes.into_iter().for_each(|change| plan.add(change));
-    for (name, Listed { place, wanted }) in &objects.client_ids {
-        let old = current.client_ids.get(name).copied();
-        if wanted.is_some_and(|new| new != old.unwrap_or_default())
-            && let Some(reason) = QuotaEntity::named(QuotaKind::ClientId, name).why_unmatchable()
-        {
-            plan.refuse(place, reason);
-        }
-        let mut change = Change::new("client id", name, action(old.is_some(), wanted.is_some()), place);
-        set_quota(
-            &mut change,
-            Entity::ClientId(name.clone()),
-            old.unwrap_or_default(),
-            wanted.unwrap_or_default(),
+) -> Result<BTreeSet<&'a str>, ClientError> {
+    let mut known = Vec::new();
+    for (name, listed) in &objects.users {
+        let has_one = current.users.get(&**name).is_some_and(|user| user.has_password);
+        let password = listed.wanted.as_ref().and_then(|user| user.password.as_deref());
+        known.extend(
+            password.filter(|_| has_one && scope != Scope::Missing).map(|password| (&**name, password)),
         );
-        plan.add(change);
     }
-    Ok(())
+    let ask =
+        |(name, password)| async move { Ok(is_current(name, password, scope, admin).await?.then_some(name)) };
+    let answers: Result<Vec<_>, ClientError> =
+        stream::iter(known).map(ask).buffered(CALLS_AT_ONCE).try_collect().await;
+    Ok(answers?.into_iter().flatten().collect())
+}
+
+fn client_id(name: &str, Listed { place, wanted }: &Listed<Limits>, plan: &Plan<'_>) -> Change {
+    let known = plan.current.client_ids.get(name).copied();
+    let old = known.unwrap_or_default();
+    let new = wanted.as_deref().copied().unwrap_or_default();
+    let mut change = Change::new("client id", name, action(known.is_some(), wanted.is_some()), place);
+    if wanted.is_some() && new != old {
+        change.refusals.extend(QuotaEntity::named(QuotaKind::ClientId, name).why_unmatchable());
+    }
+    set_quota(&mut change, Entity::ClientId(name.to_owned()), old, new);
+    change
 }
 
 /// The cluster would refuse such a name only after other objects have been changed. What it has stored may stay.
@@ -74,24 +75,20 @@ fn why_unmatchable(name: &str, new: &User, old: Option<&CurrentUser>) -> Option<
     })
 }
 
-async fn user(
-    name: &str,
-    Listed { place, wanted }: &Listed<User>,
-    known: Option<&CurrentUser>,
-    scope: Scope,
-    admin: &Admin,
-) -> Result<Change, ClientError> {
+fn user(name: &str, Listed { place, wanted }: &Listed<User>, plan: &Plan<'_>) -> Change {
+    let known = plan.current.users.get(name);
     let (nobody, nothing) = (CurrentUser::default(), User::default());
-    let (old, new) = (known.unwrap_or(&nobody), wanted.as_ref().unwrap_or(&nothing));
+    let (old, new) = (known.unwrap_or(&nobody), wanted.as_deref().unwrap_or(&nothing));
     // The password is set last, so a user without it is one whose creation was interrupted.
     let exists = known.is_some() && (old.has_password || new.password.is_none());
     let mut change = Change::new("user", name, action(exists, wanted.is_some()), place);
-    if exists && scope == Scope::Missing {
-        return Ok(change);
+    change.refusals.extend(wanted.as_ref().and_then(|new| why_unmatchable(name, new, known)));
+    if exists && plan.scope == Scope::Missing {
+        return change;
     }
     let add = new.rules.iter().filter(|rule| !old.rules.contains_key(rule));
     let add: Vec<_> = add.map(|rule| rule.for_user(name)).collect();
-    let remove = old.rules.iter().filter(|(rule, _)| !new.rules.contains(rule));
+    let remove = old.rules.iter().filter(|(rule, _)| new.rules.binary_search(rule).is_err());
     let remove: Vec<_> =
         remove.flat_map(|(rule, users)| users.iter().map(|user| rule.for_user(user))).collect();
     add.iter().for_each(|rule| _ = change.compare("rule", None, Some(shown(rule))));
@@ -102,14 +99,14 @@ async fn user(
     }
     set_quota(&mut change, Entity::User(name.to_owned()), old.quota, new.quota);
     if let Some(password) = &new.password
-        && !(old.has_password && is_current(name, password, scope, admin).await?)
+        && !plan.current_passwords.contains(name)
     {
         change.compare("password", old.has_password.then(|| "(old)".to_owned()), Some("(new)".to_owned()));
         change.steps.push(Step::SetPassword(password.clone()));
     }
     change.warn_if(wanted.is_none(), "its programs lose their access");
     change.steps.extend((wanted.is_none() && old.has_password).then_some(Step::DeleteUser));
-    Ok(change)
+    change
 }
 
 /// Only a caller who may set passwords may test one. For others, a preview leaves it out and says so.
@@ -130,9 +127,9 @@ fn set_quota(change: &mut Change, entity: Entity, old: Limits, new: Limits) {
     let shown = |limit: u64| (limit > 0).then(|| size_text(limit));
     change.compare("quota.produce", shown(old.produce), shown(new.produce));
     change.compare("quota.consume", shown(old.consume), shown(new.consume));
-    change.steps.extend(
-        (old != new).then(|| Step::SetQuota(quota_of(entity, Some(new.produce), Some(new.consume)).into())),
-    );
+    change
+        .steps
+        .extend((old != new).then(|| Step::SetQuota(quota_of(entity, Some(new.produce), Some(new.consume)))));
 }
 
 fn action(exists: bool, is_wanted: bool) -> Action {
