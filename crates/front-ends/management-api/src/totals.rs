@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_monitor::{Flow, QueueActivity, QueueLength};
 use highwater_routing::Queue;
 use highwater_types::ErrorCode;
@@ -14,7 +15,6 @@ use crate::reply::{Outcome, Reply};
 
 /// A queue that was declared a moment ago has no leader yet, and should not fail a list. Flower waits only 2 s.
 const RETRY_TIME: Duration = Duration::from_millis(500);
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const LENGTHS: [&str; 3] = ["messages", "messages_ready", "messages_unacknowledged"];
 const FLOWS: [&str; 4] = ["publish", "deliver_get", "ack", "redeliver"];
 

@@ -42,6 +42,11 @@ const CHECKS: (Duration, Duration) = (Duration::from_millis(100), Duration::from
 /// Shortest and longest pause before a call is repeated. A transfer of leadership takes a few milliseconds.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
 
+/// Pause of a lasting task, such as a queue's consumer, before it asks a leader or a coordinator again.
+pub const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// How often a stream looks for new leaders. A paused leader cannot report its successor.
+pub const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
 /// What a call changes. That decides what may happen if its answer is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {

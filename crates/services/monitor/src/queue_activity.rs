@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream};
 use highwater_gateway::BrokerError;
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_proto::internal::v1;
 use highwater_routing::Queue;
 use highwater_types::{ErrorCode, NodeId, TimestampMs};
@@ -23,7 +24,6 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 const LIST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// KEDA waits three seconds for its queue. This outlasts most elections.
 const QUEUE_TIMEOUT: Duration = Duration::from_millis(2500);
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// These calls share their connections with those of clients.
 const ASKED_AT_ONCE_MAX: usize = 128;
 

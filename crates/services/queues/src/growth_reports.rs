@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use highwater_broker::BrokerError;
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::sleep;
@@ -16,8 +17,6 @@ use crate::leader_calls::find_ends;
 
 /// Time in which further messages to a queue share one report.
 const INTERVAL: Duration = Duration::from_millis(5);
-/// Delay before a failed report is retried.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of reports at the same time.
 const REPORTS_MAX: usize = 32;
 

@@ -11,6 +11,7 @@ use highwater_consumer_groups::share::{
     DeliveredRecords, Gaps, Outcome, PartitionLog, ShareDelivery, ShareSettle, upkeep_member,
 };
 use highwater_gateway::forward::Forwarding;
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_records::Record;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset};
 use parking_lot::Mutex;
@@ -28,8 +29,6 @@ use crate::work::WorkerLine;
 
 /// Maximum time that a leader waits for new records before it returns an empty response.
 pub(crate) const FETCH_WAIT: Duration = Duration::from_secs(10);
-/// Delay before a failed read is retried.
-pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum time that a task waits until another one has read records. These may be the same ones, but if the other task
 /// waits for a leader that hangs, it does not help to wait for it.
 const TURN_WAIT: Duration = Duration::from_secs(1);

@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use highwater_amqp_wire::{Properties, Value};
 use highwater_broker::{Broker, BrokerError, QueueOnTopic};
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_proto::v1;
 use highwater_routing::{DEFAULT_EXCHANGE, DELAY_HEADER, HostId, Queue, message_delay};
 use highwater_types::limits::{DELAY_LEVELS, DELAYED_AHEAD_BYTES_MAX};
@@ -29,8 +30,6 @@ use crate::{Delay, QueueEngine, QueueTopic, may_wait_until};
 
 /// Interval between checks for levels that this node leads now. The creation of the levels is noticed immediately.
 const LEVELS_INTERVAL: Duration = Duration::from_secs(1);
-/// Delay before a failed request is repeated.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum time between two looks at the wall clock, which can be adjusted while a task sleeps.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(5);
 /// If a level's first message stays for longer than this, it is read again later instead of being kept in memory.

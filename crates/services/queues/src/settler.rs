@@ -10,6 +10,7 @@ use std::time::Duration;
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::{DeliveredRecords, Outcome, ShareDelivery, ShareSettle, ShareTake};
 use highwater_consumer_groups::{GroupName, MemberId};
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_types::limits::SHARE_REPORTED_OUTCOMES_MAX;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId};
 use parking_lot::Mutex;
@@ -24,8 +25,6 @@ use crate::ordered::Tenure;
 use crate::places::Places;
 use crate::traffic::QueueCounters;
 
-/// Delay before a failed report is retried.
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Time after which a report is no longer retried. Its messages are then redelivered.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum time that a consumer tries to leave its group. After that, it stays in the group until its session

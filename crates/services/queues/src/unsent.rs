@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::BrokerError;
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_proto::v1;
 use highwater_proto::v1::produce_request::Data;
 use highwater_types::limits::PRODUCER_WINDOW_BATCHES;
@@ -34,9 +35,7 @@ const MESSAGES_LARGE: usize = 32;
 const IN_FLIGHT_MAX: usize = 16;
 /// Size that each message counts in addition to its content. Covers all other fields of a batch in the log.
 const MESSAGE_OVERHEAD_BYTES: usize = 128;
-/// Delay before a failed batch is sent again, possibly to a new leader.
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// The same for a full disk, which rarely gets room within milliseconds.
+/// Delay before a batch is sent again to a full disk, which rarely gets room within milliseconds.
 const NO_SPACE_INTERVAL: Duration = Duration::from_millis(500);
 /// Time after which a batch is not sent again, unless it waits for room on a disk.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);

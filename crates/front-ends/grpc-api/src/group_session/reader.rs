@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
-use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -14,6 +13,7 @@ use highwater_consumer_groups::PartitionSet;
 use highwater_gateway::convert::broker_error::from_detail;
 use highwater_gateway::convert::record_format::{copy_batches, size_bytes};
 use highwater_gateway::forward::missing_result;
+use highwater_gateway::leader_calls::LEADER_CHECK_INTERVAL;
 use highwater_gateway::{BrokerError, LeaderHint, OutboundBytes, Session};
 use highwater_proto::v1;
 use highwater_readers::push_limit::{Oversized, POSTPONED_FOR};
@@ -30,9 +30,6 @@ use super::start_offset::{Found, StartOffset, StartQuery, find_committed};
 use super::topic_names::TopicNames;
 use crate::response_stream::COPY_AFTER;
 
-/// Interval at which the reader checks for new leaders while a fetch from another node is in progress. The
-/// reader cannot rely on the response to learn about a new leader, because the other node might never respond.
-const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Single records are fetched at least in such pieces, and split into smaller pushes here.
 const RECORDS_FETCH_BYTES_MIN: u32 = 4 << 10;
 

@@ -8,6 +8,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use highwater_broker::LeaderHint;
+use highwater_gateway::leader_calls::LEADER_CHECK_INTERVAL;
 use highwater_proto::v1;
 use highwater_types::{Gather as _, Offset};
 use tokio::time::{Instant, sleep_until};
@@ -15,8 +16,6 @@ use tokio::time::{Instant, sleep_until};
 use crate::read::{Reliance, epoch_or_0};
 use highwater_gateway::convert::known_epoch;
 
-/// A paused leader cannot report its successor, so the subscription has to look for it.
-const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Retries become this rare, because each one also reopens the leader's other partitions.
 const RETRY_WAIT_MAX: Duration = Duration::from_secs(5);
 

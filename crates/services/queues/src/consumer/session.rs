@@ -15,6 +15,7 @@ use futures_util::future::BoxFuture;
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::{DeliveredRecords, PartitionLog, ShareDelivery, ShareJoin, ShareTake};
 use highwater_consumer_groups::{GroupName, MemberId};
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_records::Record;
 use highwater_types::{Backoff, ErrorCode, LeaderEpoch, Offset, PartitionId};
 use tokio::sync::mpsc::error::TrySendError;
@@ -36,8 +37,6 @@ const IDLE_WAIT_MS: u64 = 120_000;
 /// Interval between heartbeats while the consumer requests no messages. Shorter than the time that a new coordinator gives
 /// the consumers to report which messages they hold.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
-/// Delay before a failed request is retried.
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The first retries of a join are quick, because reading the keys of new messages takes only milliseconds.
 const JOIN_RETRY_INTERVAL_MIN: Duration = Duration::from_millis(2);
 /// Time after which a consumer fails if its group has no coordinator.

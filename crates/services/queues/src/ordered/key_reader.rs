@@ -10,6 +10,7 @@ use std::time::Duration;
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{KeyHash, ShareRank, key_reader_member};
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_records::Record;
 use highwater_routing::OrderBy;
 use highwater_types::{ErrorCode, Offset};
@@ -17,7 +18,6 @@ use tokio::time::sleep;
 
 use super::key_of;
 use crate::offset_gaps::MEASURED_OFFSETS_MAX;
-use crate::queue_log::RETRY_INTERVAL;
 use crate::record_source::Source;
 use crate::{QueueEngine, QueueTopic, stored};
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::BrokerError;
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_proto::v1;
 use highwater_proto::v1::produce_request::Data;
 use highwater_records::{BatchBuilder, Header, RecordsError};
@@ -12,7 +13,6 @@ use highwater_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampM
 use tokio::time::{Instant, sleep};
 
 use crate::length_limit::Reservations;
-use crate::queue_log::RETRY_INTERVAL;
 use crate::{QueueEngine, QueueTopic};
 use highwater_gateway::leader_calls::{Effect, Payload};
 

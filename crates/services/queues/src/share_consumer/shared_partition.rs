@@ -20,6 +20,7 @@ use highwater_consumer_groups::share::{
     Death, DeliveredRecords, Gaps, Outcome, PartitionLog, ShareDelivery, ShareJoin, ShareSettle, ShareTake,
 };
 use highwater_gateway::access::Rights;
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_gateway::to;
 use highwater_records::{Record, split_compacted_batches};
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, Random};
@@ -37,8 +38,6 @@ use crate::when_to_dead_letter::death_by_group_limit;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum time that the node tries to store an acknowledgement.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Delay before a failed request to the coordinator is retried.
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Number of times that a record is returned without a delay. After that, the delay doubles each time, so that a
 /// record that no client can process does not keep all of them busy.
 const RETURNS_WITHOUT_DELAY: u32 = 4;

@@ -10,6 +10,7 @@ use highwater_broker::{BrokerError, Fetch, FetchPartition, Isolation, TopicRef};
 use highwater_consumer_groups::share::PartitionLog;
 use highwater_gateway::FetchTurn;
 use highwater_gateway::access::Rights;
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_types::limits::PARTITIONS_PER_REQUEST_MAX;
 use highwater_types::{Offset, PartitionId};
 use tokio::sync::OwnedSemaphorePermit;
@@ -23,8 +24,6 @@ use super::{AcknowledgeError, ShareContext};
 const IDLE_AFTER: Duration = Duration::from_secs(1);
 /// Maximum time between two checks for expired locks.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// Delay before a failed request is retried.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum time that a closed session tries to return its records.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::ShareDelivery;
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_records::Record;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset};
 use tokio::sync::mpsc;
@@ -18,7 +19,7 @@ use tokio::time::sleep;
 use super::StreamFilter;
 use crate::consumer::{BATCH_BYTES_MAX, BATCH_MESSAGES_MAX, Batch, Feed};
 use crate::leader_calls::{end_of_epoch, find_ends};
-use crate::queue_log::{FETCH_WAIT, RETRY_INTERVAL};
+use crate::queue_log::FETCH_WAIT;
 use crate::recent_records::size;
 use crate::record_source::{Read, Source};
 use crate::{Held, Message};

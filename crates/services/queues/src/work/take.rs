@@ -18,6 +18,7 @@ use highwater_consumer_groups::share::{
     DeliveredRecords, LeaseAction, LeaseGrant, Outcome, ShareDelivery, ShareJoin, ShareSettle, ShareTake,
 };
 use highwater_gateway::convert::broker_error::shutting_down;
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_gateway::to;
 use highwater_proto::v1;
 use highwater_types::limits::ELECTION_PATIENCE_LONG;
@@ -47,7 +48,6 @@ const CLIENT_ID_BYTES_MAX: usize = 64;
 const READ_TIMEOUT: Duration = Duration::from_secs(8);
 /// The first retries are quick, because reading the priorities of new messages takes only milliseconds.
 const RETRY_AFTER_MIN: Duration = Duration::from_millis(2);
-const RETRY_AFTER_MAX: Duration = Duration::from_millis(100);
 /// Time for which the log stays open after a call, so that the next one finds the records that were read ahead.
 const LOG_LINGER: Duration = Duration::from_secs(1);
 
@@ -131,7 +131,7 @@ impl Take {
             let may_go_on = Instant::now() < give_up_at && !self.abandoned.is_cancelled();
             match taken {
                 Ok(None) if may_go_on => {}
-                Err(error) if may_go_on && error.code.is_retriable() => sleep(RETRY_AFTER_MAX).await,
+                Err(error) if may_go_on && error.code.is_retriable() => sleep(RETRY_INTERVAL).await,
                 taken => break taken.map(Option::unwrap_or_default),
             }
         };
@@ -228,7 +228,7 @@ impl Take {
         };
         // All attempts wait for the priorities of the same messages. While others publish, there are always newer ones.
         let mut backoff =
-            Backoff::new(RETRY_AFTER_MIN, RETRY_AFTER_MAX, Arc::clone(self.queue.queues.broker.random()));
+            Backoff::new(RETRY_AFTER_MIN, RETRY_INTERVAL, Arc::clone(self.queue.queues.broker.random()));
         loop {
             let may_go_on = Instant::now() < give_up_at && !self.abandoned.is_cancelled();
             match self.queue.calls().join(request.clone()).await {
