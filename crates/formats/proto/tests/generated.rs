@@ -32,7 +32,8 @@ const FILES: [&str; 20] = [
     "highwater/v1/work_service.proto",
 ];
 /// The services whose methods a node declares one by one. See `src/unary_call.rs`.
-const DISPATCHED: [&str; 3] = ["AccessService", "AdminService", "BackupService"];
+const DISPATCHED: [&str; 6] =
+    ["AccessService", "AdminService", "BackupService", "MonitorService", "RabbitMqService", "SchemaService"];
 /// Occurs once in each method that tonic generates, before the call.
 const TYPED_CODEC: &str = "tonic_prost::ProstCodec::default()";
 /// tonic's unary call in a client and in a server, each with its replacement.

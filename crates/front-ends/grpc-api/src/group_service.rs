@@ -5,8 +5,8 @@ use std::sync::Arc;
 use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::inbound_body::RequestAborted;
 use highwater_listener::connection::ConnectionInfo;
+use highwater_proto::v1;
 use highwater_proto::v1::group_service_server::GroupService;
-use highwater_proto::{Serves as _, v1};
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
@@ -16,7 +16,14 @@ use crate::group_session::GroupSession;
 use crate::response_stream::heartbeats::Heartbeats;
 use crate::response_stream::{PUSHES_WAITING_MAX, ResponseSender, ResponseStream};
 
-#[highwater_macros::grpc_service]
+#[highwater_macros::grpc_service(
+    reset_offsets,
+    delete_offsets,
+    list_groups,
+    describe_group,
+    delete_group,
+    remove_group_member
+)]
 impl GroupService for Api {
     type GroupSessionStream = ResponseStream<v1::GroupSessionResponse>;
     type CommitStreamStream = ResponseStream<v1::CommitStreamResponse>;
@@ -90,47 +97,5 @@ impl GroupService for Api {
         request: Request<v1::FetchOffsetsRequest>,
     ) -> Result<Response<v1::FetchOffsetsResponse>, Status> {
         self.session(&request).fetch_offsets(request.into_inner()).await.map(Response::new).map_err(status)
-    }
-
-    async fn reset_offsets(
-        &self,
-        request: Request<v1::ResetOffsetsRequest>,
-    ) -> Result<Response<v1::ResetOffsetsResponse>, Status> {
-        self.session(&request).reset_offsets(request.into_inner()).await.map(Response::new).map_err(status)
-    }
-
-    async fn delete_offsets(
-        &self,
-        request: Request<v1::DeleteOffsetsRequest>,
-    ) -> Result<Response<v1::DeleteOffsetsResponse>, Status> {
-        self.session(&request).delete_offsets(request.into_inner()).await.map(Response::new).map_err(status)
-    }
-
-    async fn list_groups(
-        &self,
-        request: Request<v1::ListGroupsRequest>,
-    ) -> Result<Response<v1::ListGroupsResponse>, Status> {
-        Ok(Response::new(self.session(&request).list_groups(request.into_inner()).await))
-    }
-
-    async fn describe_group(
-        &self,
-        request: Request<v1::DescribeGroupRequest>,
-    ) -> Result<Response<v1::DescribeGroupResponse>, Status> {
-        self.session(&request).describe_group(request.into_inner()).await.map(Response::new).map_err(status)
-    }
-
-    async fn delete_group(
-        &self,
-        request: Request<v1::DeleteGroupRequest>,
-    ) -> Result<Response<v1::DeleteGroupResponse>, Status> {
-        self.serve(request).await
-    }
-
-    async fn remove_group_member(
-        &self,
-        request: Request<v1::RemoveGroupMemberRequest>,
-    ) -> Result<Response<v1::RemoveGroupMemberResponse>, Status> {
-        self.serve(request).await
     }
 }

@@ -13,14 +13,11 @@ mod group_session;
 mod health;
 mod log_service;
 mod login_layer;
-mod monitor_service;
 mod multiplex_service;
 mod multiplexed_calls;
 mod queue_service;
-mod rabbitmq_service;
 mod record_service;
 mod response_stream;
-mod schema_service;
 pub mod starting_node;
 mod subscribe;
 mod transaction_service;
@@ -38,8 +35,9 @@ use highwater_gateway::forward::Origin;
 use highwater_gateway::{Gateway, OutboundBudget, Session, grpc_server};
 use highwater_listener::silent_clients::{FROZEN_AFTER, PING_AFTER};
 use highwater_listener::{Budgets, ClientConnection};
-use highwater_management::Management;
+use highwater_management::{Management, ManagementSession};
 use highwater_monitor::Monitor;
+use highwater_proto::DESCRIPTORS;
 use highwater_proto::internal::v1::forward_service_server::ForwardServiceServer;
 use highwater_proto::v1::access_service_server::AccessServiceServer;
 use highwater_proto::v1::admin_service_server::AdminServiceServer;
@@ -54,7 +52,6 @@ use highwater_proto::v1::record_service_server::RecordServiceServer;
 use highwater_proto::v1::schema_service_server::SchemaServiceServer;
 use highwater_proto::v1::transaction_service_server::TransactionServiceServer;
 use highwater_proto::v1::work_service_server::WorkServiceServer;
-use highwater_proto::{DESCRIPTORS, Dispatch};
 use highwater_queues::QueueEngine;
 use highwater_readers::{ReadSession, Readers};
 use highwater_registry::Registry;
@@ -149,14 +146,14 @@ impl Api {
             .add_service(grpc_server!(MultiplexServiceServer, self.clone()))
             .add_service(grpc_server!(GroupServiceServer, self.clone()))
             .add_service(grpc_server!(QueueServiceServer, self.clone()))
-            .add_service(grpc_server!(RabbitMqServiceServer, self.clone()))
+            .add_service(grpc_server!(RabbitMqServiceServer, self.admin_calls::<ManagementSession>()))
             .add_service(grpc_server!(WorkServiceServer, self.clone()))
-            .add_service(grpc_server!(MonitorServiceServer, self.clone()))
+            .add_service(grpc_server!(MonitorServiceServer, self.admin_calls::<Monitor>()))
             .add_service(grpc_server!(TransactionServiceServer, self.clone()))
-            .add_service(grpc_server!(SchemaServiceServer, self.clone()))
-            .add_service(grpc_server!(BackupServiceServer, Dispatch(self.clone())))
-            .add_service(grpc_server!(AccessServiceServer, Dispatch(self.clone())))
-            .add_service(grpc_server!(AdminServiceServer, Dispatch(self.clone())))
+            .add_service(grpc_server!(SchemaServiceServer, self.admin_calls::<Registry>()))
+            .add_service(grpc_server!(BackupServiceServer, self.admin_calls::<Gateway>()))
+            .add_service(grpc_server!(AccessServiceServer, self.admin_calls::<Gateway>()))
+            .add_service(grpc_server!(AdminServiceServer, self.admin_calls::<Gateway>()))
     }
 
     /// Opens a session for the sender of a call, whom the login layer has identified.

@@ -6,8 +6,8 @@ mod replies;
 mod take_session;
 
 use highwater_access::Transfer;
+use highwater_gateway::MessageLimit;
 use highwater_gateway::convert::broker_error::status;
-use highwater_gateway::{MessageLimit, to};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_proto::v1;
 use highwater_proto::v1::queue_service_server::QueueService;
@@ -46,68 +46,25 @@ pub(crate) async fn in_host(queues: QueueSession, host: &str) -> Result<QueueSes
     queues.in_host(host).await.map_err(broker_error).map_err(status)
 }
 
-#[highwater_macros::grpc_service]
+#[highwater_macros::grpc_service(
+    create_queue,
+    alter_queue,
+    delete_queue,
+    list_queues,
+    list_queue_settings,
+    describe_queue,
+    purge_queue,
+    redrive_queue,
+    subscribe_queue,
+    set_policy,
+    delete_policy,
+    list_policies,
+    browse_queue,
+    list_bindings
+)]
 impl QueueService for Api {
     type ReceiveRepliesStream = ResponseStream<v1::ReceiveRepliesResponse>;
     type TakeMessagesStream = ResponseStream<v1::TakeMessagesResponse>;
-
-    async fn create_queue(
-        &self,
-        request: Request<v1::CreateQueueRequest>,
-    ) -> Result<Response<v1::CreateQueueResponse>, Status> {
-        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
-        let request = request.into_inner();
-        record_topic(&request.name);
-        queues.create(request).await.map(Response::new).map_err(status)
-    }
-
-    async fn alter_queue(
-        &self,
-        request: Request<v1::AlterQueueRequest>,
-    ) -> Result<Response<v1::AlterQueueResponse>, Status> {
-        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
-        let request = request.into_inner();
-        record_topic(&request.name);
-        queues.alter(request).await.map_err(status)?;
-        Ok(Response::new(v1::AlterQueueResponse {}))
-    }
-
-    async fn delete_queue(
-        &self,
-        request: Request<v1::DeleteQueueRequest>,
-    ) -> Result<Response<v1::DeleteQueueResponse>, Status> {
-        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
-        let name = request.into_inner().name;
-        record_topic(&name);
-        let deleted = async { queues.delete(&queues.find(to::DeleteTopic, &name).await?).await };
-        deleted.await.map_err(broker_error).map_err(status)?;
-        Ok(Response::new(v1::DeleteQueueResponse {}))
-    }
-
-    async fn list_queues(
-        &self,
-        request: Request<v1::ListQueuesRequest>,
-    ) -> Result<Response<v1::ListQueuesResponse>, Status> {
-        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
-        queues.list(request.into_inner()).await.map(Response::new).map_err(status)
-    }
-
-    async fn list_queue_settings(
-        &self,
-        request: Request<v1::ListQueueSettingsRequest>,
-    ) -> Result<Response<v1::ListQueueSettingsResponse>, Status> {
-        self.queues(&request).list_settings(request.into_inner()).map(Response::new).map_err(status)
-    }
-
-    async fn describe_queue(
-        &self,
-        request: Request<v1::DescribeQueueRequest>,
-    ) -> Result<Response<v1::DescribeQueueResponse>, Status> {
-        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
-        let request = request.into_inner();
-        record_topic(&request.name);
-        queues.describe(request).await.map(Response::new).map_err(status)
-    }
 
     async fn init_queue_writer(
         &self,
@@ -162,28 +119,6 @@ impl QueueService for Api {
         Ok(Heartbeats::repeating_started().add_to(response))
     }
 
-    async fn purge_queue(
-        &self,
-        request: Request<v1::PurgeQueueRequest>,
-    ) -> Result<Response<v1::PurgeQueueResponse>, Status> {
-        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
-        let name = request.into_inner().name;
-        record_topic(&name);
-        let purged = queues.purge(&name).await.map_err(broker_error).map_err(status)?;
-        Ok(Response::new(v1::PurgeQueueResponse { purged }))
-    }
-
-    async fn redrive_queue(
-        &self,
-        request: Request<v1::RedriveQueueRequest>,
-    ) -> Result<Response<v1::RedriveQueueResponse>, Status> {
-        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
-        let client = ConnectionInfo::of(&request).and_then(|connection| connection.peer);
-        let name = request.into_inner().name;
-        record_topic(&name);
-        queues.redrive(client, &name).await.map(Response::new).map_err(status)
-    }
-
     async fn publish_messages(
         &self,
         request: Request<v1::PublishMessagesRequest>,
@@ -193,17 +128,6 @@ impl QueueService for Api {
         record_topic(&request.exchange);
         let queues = queues.publish(request).await.map_err(status)?;
         Ok(Response::new(v1::PublishMessagesResponse { queues }))
-    }
-
-    async fn subscribe_queue(
-        &self,
-        request: Request<v1::SubscribeQueueRequest>,
-    ) -> Result<Response<v1::SubscribeQueueResponse>, Status> {
-        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
-        let request = request.into_inner();
-        record_topic(&request.queue);
-        queues.subscribe(request).await.map_err(status)?;
-        Ok(Response::new(v1::SubscribeQueueResponse {}))
     }
 
     async fn receive_replies(
@@ -219,50 +143,5 @@ impl QueueService for Api {
         let mailbox = queues.open_mailbox(0);
         tokio::spawn(self.clone().pass_on_replies(mailbox, meter, limit, responses).in_current_span());
         Ok(Heartbeats::on_request(&request).add_to(response))
-    }
-
-    async fn set_policy(
-        &self,
-        request: Request<v1::SetPolicyRequest>,
-    ) -> Result<Response<v1::SetPolicyResponse>, Status> {
-        let host = request.get_ref().policy.as_ref().map_or("", |policy| &policy.virtual_host);
-        let queues = in_host(self.queues(&request), host).await?;
-        let request = request.into_inner();
-        queues.put_policy(request).await.map_err(status)?;
-        Ok(Response::new(v1::SetPolicyResponse {}))
-    }
-
-    async fn delete_policy(
-        &self,
-        request: Request<v1::DeletePolicyRequest>,
-    ) -> Result<Response<v1::DeletePolicyResponse>, Status> {
-        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
-        let name = request.into_inner().name;
-        let is_deleted = queues.remove_policy(&name).await.map_err(status)?;
-        Ok(Response::new(v1::DeletePolicyResponse { is_deleted }))
-    }
-
-    async fn list_policies(
-        &self,
-        request: Request<v1::ListPoliciesRequest>,
-    ) -> Result<Response<v1::ListPoliciesResponse>, Status> {
-        let policies = self.queues(&request).policies(*request.get_ref()).map_err(status)?;
-        Ok(Response::new(v1::ListPoliciesResponse { policies }))
-    }
-
-    async fn browse_queue(
-        &self,
-        request: Request<v1::BrowseQueueRequest>,
-    ) -> Result<Response<v1::BrowseQueueResponse>, Status> {
-        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
-        queues.browse(request.into_inner()).await.map(Response::new).map_err(status)
-    }
-
-    async fn list_bindings(
-        &self,
-        request: Request<v1::ListBindingsRequest>,
-    ) -> Result<Response<v1::ListBindingsResponse>, Status> {
-        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
-        queues.bindings(&request.get_ref().name).await.map(Response::new).map_err(status)
     }
 }

@@ -3,6 +3,7 @@
 //! gRPC, the management API and the import at startup all use a [`ManagementSession`], so an object means the same
 //! however it arrives. This crate never touches a message, and never hands out the broker.
 
+mod calls;
 mod change;
 mod error;
 mod import;

@@ -1,7 +1,8 @@
 //! Administrative calls. Each is declared once, as an [`AdminCall`]: its right, where it runs, its effect and its handler.
 //!
-//! A method that is added to the `AdminService`, `AccessService` or `BackupService` does not compile until its request has
-//! such a declaration. Nothing else in a node has to know of it.
+//! The declaration stands in the crate of the service that does the work: here for topics, groups and the cluster, and
+//! otherwise with the queues, the registry, the monitor or RabbitMQ's objects. A method that is added to the API does not
+//! compile until its request has one.
 //!
 //! Invariant: a handler needs a [`Call`], and only the check of its right creates one.
 
@@ -13,13 +14,15 @@ mod nodes;
 mod partitions;
 mod reassignments;
 mod topics;
+mod transactions;
 
+use std::net::SocketAddr;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_access::ResourceKind;
+pub use highwater_access::ResourceKind;
 use highwater_broker::{BrokerError, LeaderHint};
 use highwater_consumer_groups::GroupName;
 use highwater_proto::UnaryCall;
@@ -37,15 +40,25 @@ const HINTS_MAX: usize = 2;
 /// The outcome of the call whose request is `R`.
 pub type Reply<R> = Result<<R as UnaryCall>::Response, BrokerError>;
 
-/// The request of an administrative call.
-pub trait AdminCall: UnaryCall {
-    /// An action of [`crate::to`], or [`AnyUser`].
-    type Right: Right;
+/// The request of an administrative call, whose handler uses the service `S`.
+pub trait AdminCall<S = Gateway>: UnaryCall {
+    /// An action of [`crate::to`], [`AnyUser`], or a right that the service checks.
+    type Right: Right<S>;
 
     /// Returns on what the sender needs that right. The default does not compile for a right to a topic or a group.
     fn scope(&self) -> Scope<'_> {
-        const { assert!(matches!(Self::Right::KIND, ResourceKind::Cluster), "say which resource the call names") };
+        const {
+            assert!(
+                matches!(<Self::Right as Right<S>>::KIND, ResourceKind::Cluster),
+                "say which resource the call names"
+            )
+        };
         Scope::Named(Self::NAME)
+    }
+
+    /// Returns the virtual host in which the names of the call apply. Empty for `/`.
+    fn virtual_host(&self) -> &str {
+        ""
     }
 
     /// Returns which node runs the handler, and whether the call may be repeated on its way there.
@@ -54,7 +67,7 @@ pub trait AdminCall: UnaryCall {
     }
 
     /// Executes the call.
-    fn run(self, call: &Call<'_, Self::Right>) -> impl Future<Output = Reply<Self>> + Send;
+    fn run(self, call: &Call<'_, Self::Right, S>) -> impl Future<Output = Reply<Self>> + Send;
 
     /// Lets the sender's node add to the audit log that a call to a leader has failed.
     fn log_failure(&self, _: &Session, _: &BrokerError) {}
@@ -87,15 +100,16 @@ pub enum Route<'a> {
 }
 
 /// What a call needs from its sender.
-pub trait Right: Sized + Send + Sync {
+pub trait Right<S>: Sized + Send + Sync {
     /// The kind of resource to which it applies.
     const KIND: ResourceKind;
 
     /// Checks that the sender has it.
-    fn check(session: &Session, scope: &Scope<'_>) -> Result<(), BrokerError>;
+    fn check(service: &S, session: &Session, scope: &Scope<'_>) -> Result<(), BrokerError>;
 }
 
-/// The right of a call for which a login is enough. Its handler shows only what the sender may see.
+/// The right of a call for which a login is enough. Its handler shows only what the sender may see, or checks the
+/// rights to the objects that it finds.
 pub struct AnyUser;
 
 /// What a front end knows about a call besides its request.
@@ -103,6 +117,8 @@ pub struct AnyUser;
 pub struct Context {
     /// How long the call may wait for something that it can do without, such as the leaders of a new topic.
     pub wait_max: Option<Duration>,
+    /// The client's own address.
+    pub client: Option<SocketAddr>,
     /// The address that the client has dialled.
     pub dialled: Option<Authority>,
     /// `None` if the console is off.
@@ -110,20 +126,28 @@ pub struct Context {
 }
 
 /// A call whose sender has the right `A`. It has the methods of that grant.
-pub struct Call<'a, A> {
+pub struct Call<'a, A, S = Gateway> {
+    /// What does the work.
+    pub service: &'a S,
+    /// The sender.
+    pub session: &'a Session,
+    /// How the call has arrived.
+    pub context: Context,
     grant: Grant<'a, A>,
-    session: &'a Session,
-    gateway: &'a Gateway,
-    context: Context,
 }
 
-impl Gateway {
+impl Session {
     /// Checks the right of a call, and takes it to the node that runs it.
-    pub async fn administer<R: AdminCall>(&self, session: &Session, request: R, context: Context) -> Reply<R> {
+    pub async fn administer<S: Sync, R: AdminCall<S>>(
+        &self,
+        service: &S,
+        request: R,
+        context: Context,
+    ) -> Reply<R> {
         let scope = request.scope();
-        R::Right::check(session, &scope)?;
-        let call = &Call { grant: session.granted(scope.name()), session, gateway: self, context };
-        let route = request.route(session)?;
+        R::Right::check(service, self, &scope)?;
+        let call = &Call { service, session: self, grant: self.granted(scope.name()), context };
+        let route = request.route(self)?;
         if matches!(route, Route::Here) {
             return request.run(call).await;
         }
@@ -134,13 +158,13 @@ impl Gateway {
                 let within = Within::work(Duration::from_millis(ADMIN_TIMEOUT_MS));
                 let answer = match node {
                     None => request.clone().run(call).await?,
-                    Some(node) => session.forwarding.call(&node, effect, request.clone(), within).await?,
+                    Some(node) => self.forwarding.call(&node, effect, request.clone(), within).await?,
                 };
                 response.get_or_init(|| answer);
                 Ok(())
             })
         };
-        route.follow(session, &attempt).await.inspect_err(|error| request.log_failure(session, error))?;
+        route.follow(self, &attempt).await.inspect_err(|error| request.log_failure(self, error))?;
         Ok(response.get().expect("an attempt has succeeded").clone())
     }
 }
@@ -190,10 +214,10 @@ impl<'a> Scope<'a> {
     }
 }
 
-impl<A: Action + Default + Send + Sync> Right for A {
+impl<S, A: Action + Default + Send + Sync> Right<S> for A {
     const KIND: ResourceKind = <A as Action>::KIND;
 
-    fn check(session: &Session, scope: &Scope<'_>) -> Result<(), BrokerError> {
+    fn check(_: &S, session: &Session, scope: &Scope<'_>) -> Result<(), BrokerError> {
         let (rights, action) = (&session.rights, A::default());
         match scope {
             Scope::Named(name) => rights.require(action, name),
@@ -205,11 +229,11 @@ impl<A: Action + Default + Send + Sync> Right for A {
     }
 }
 
-impl Right for AnyUser {
+impl<S> Right<S> for AnyUser {
     const KIND: ResourceKind = ResourceKind::Cluster;
 
     /// The front end has checked the login.
-    fn check(_: &Session, _: &Scope<'_>) -> Result<(), BrokerError> {
+    fn check(_: &S, _: &Session, _: &Scope<'_>) -> Result<(), BrokerError> {
         Ok(())
     }
 }
@@ -221,7 +245,7 @@ impl<A> Call<'_, A> {
     }
 }
 
-impl<'a, A> Deref for Call<'a, A> {
+impl<'a, A, S> Deref for Call<'a, A, S> {
     type Target = Grant<'a, A>;
 
     fn deref(&self) -> &Self::Target {

@@ -84,6 +84,10 @@ impl<'a, A> Grant<'a, A> {
         &self.name
     }
 
+    pub(crate) fn session(&self) -> &'a Session {
+        self.session
+    }
+
     pub(crate) fn broker(&self) -> &'a Broker {
         &self.session.broker
     }

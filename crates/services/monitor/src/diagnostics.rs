@@ -1,14 +1,36 @@
 //! `GetNodeDiagnostics`: what one node says about itself. Any node fetches it from the others.
 
 use futures_util::future::BoxFuture;
+use highwater_gateway::admin::{AdminCall, Call, Reply};
 use highwater_gateway::forward::Origin;
-use highwater_gateway::{BrokerError, Session, to};
+use highwater_gateway::{BrokerError, to};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, NodeId};
 
 use crate::Monitor;
 
 pub(crate) type Source = dyn Fn() -> BoxFuture<'static, v1::GetNodeDiagnosticsResponse> + Send + Sync;
+
+/// Returns the diagnostics of a node.
+impl AdminCall<Monitor> for v1::GetNodeDiagnosticsRequest {
+    type Right = to::DescribeCluster;
+
+    async fn run(self, call: &Call<'_, Self::Right, Monitor>) -> Reply<Self> {
+        let monitor = call.service;
+        call.session.rights().require(to::DescribeClusterSettings, "GetNodeDiagnostics")?;
+        let (node, unavailable) = (NodeId(self.node_id), |why| BrokerError::new(ErrorCode::Unavailable, why));
+        if node == monitor.node() {
+            let source =
+                monitor.diagnostics.get().ok_or_else(|| unavailable(format!("node {node} is starting")))?;
+            return Ok(source().await);
+        }
+        if call.session.origin() == Origin::Node || !monitor.broker.cluster().has_node(node) {
+            return Err(BrokerError::invalid_request(format!("there is no node {node}")));
+        }
+        let asked = monitor.ask(node, self);
+        asked.await.map_err(unavailable)
+    }
+}
 
 impl Monitor {
     /// Sets the function that collects this node's diagnostics.
@@ -17,30 +39,5 @@ impl Monitor {
         source: impl Fn() -> BoxFuture<'static, v1::GetNodeDiagnosticsResponse> + Send + Sync + 'static,
     ) {
         self.diagnostics.get_or_init(|| Box::new(source));
-    }
-
-    /// Returns the diagnostics of a node.
-    pub fn diagnostics(
-        &self,
-        session: Session,
-        origin: Origin,
-        request: v1::GetNodeDiagnosticsRequest,
-    ) -> BoxFuture<'_, Result<v1::GetNodeDiagnosticsResponse, BrokerError>> {
-        Box::pin(async move {
-            session.rights().require(to::DescribeCluster, "GetNodeDiagnostics")?;
-            session.rights().require(to::DescribeClusterSettings, "GetNodeDiagnostics")?;
-            let (node, unavailable) =
-                (NodeId(request.node_id), |why| BrokerError::new(ErrorCode::Unavailable, why));
-            if node == self.node() {
-                let source =
-                    self.diagnostics.get().ok_or_else(|| unavailable(format!("node {node} is starting")))?;
-                return Ok(source().await);
-            }
-            if origin == Origin::Node || !self.broker.cluster().has_node(node) {
-                return Err(BrokerError::invalid_request(format!("there is no node {node}")));
-            }
-            let asked = self.ask(node, request);
-            asked.await.map_err(unavailable)
-        })
     }
 }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
-use futures_util::future::BoxFuture;
+use highwater_gateway::admin::{AdminCall, AnyUser, Call, Reply};
 use highwater_gateway::forward::Origin;
 use highwater_gateway::{BrokerError, Session, to};
 use highwater_proto::v1::{self, ErrorDetail, Metric};
@@ -18,31 +18,79 @@ use crate::{Monitor, Samples};
 /// Series, lags or connections in one response. Keeps it at about a megabyte.
 const LISTED_MAX: usize = 1000;
 
-impl Monitor {
-    /// Returns the requested series.
-    pub fn history(
-        &self,
-        session: Session,
-        origin: Origin,
-        request: v1::GetMetricHistoryRequest,
-    ) -> BoxFuture<'_, Result<v1::GetMetricHistoryResponse, BrokerError>> {
-        Box::pin(async move {
-            let count = request.metrics.len() * request.names.len();
-            if count > LISTED_MAX {
-                let message =
-                    format!("the request selects {count} series: ask for at most {LISTED_MAX} at a time");
-                return Err(BrokerError::invalid_request(message));
-            }
-            let mut sum = self.own_history(&session, &request);
-            let parts = self.ask_others(origin, &request, &mut sum.errors);
-            for part in parts.await {
-                add_series(&mut sum.series, &part.series);
-                sum.errors.extend(part.errors);
-            }
-            Ok(sum)
-        })
-    }
+/// Returns the requested series.
+impl AdminCall<Monitor> for v1::GetMetricHistoryRequest {
+    type Right = AnyUser;
 
+    async fn run(self, call: &Call<'_, Self::Right, Monitor>) -> Reply<Self> {
+        let monitor = call.service;
+        let count = self.metrics.len() * self.names.len();
+        if count > LISTED_MAX {
+            let message = format!("the request selects {count} series: ask for at most {LISTED_MAX} at a time");
+            return Err(BrokerError::invalid_request(message));
+        }
+        let mut sum = monitor.own_history(call.session, &self);
+        let parts = monitor.ask_others(call.session.origin(), &self, &mut sum.errors);
+        for part in parts.await {
+            add_series(&mut sum.series, &part.series);
+            sum.errors.extend(part.errors);
+        }
+        Ok(sum)
+    }
+}
+
+/// Returns the lags of the last sample.
+impl AdminCall<Monitor> for v1::ListLagsRequest {
+    type Right = AnyUser;
+
+    async fn run(self, call: &Call<'_, Self::Right, Monitor>) -> Reply<Self> {
+        let monitor = call.service;
+        let topics: HashSet<_> = self.topics.iter().collect();
+        let mut lags = Vec::new();
+        let is_selected = |lag: &&v1::TopicLag| topics.is_empty() || topics.contains(&lag.topic);
+        let mut errors =
+            monitor.read_samples(|samples| lags.extend(samples.lags.iter().filter(is_selected).cloned()));
+        let parts = monitor.ask_others(call.session.origin(), &self, &mut errors);
+        for part in parts.await {
+            lags.extend(part.lags);
+            errors.extend(part.errors);
+        }
+        let rights = call.session.rights();
+        lags.retain(|lag| rights.lists_group(&lag.group) && rights.lists_topic(&lag.topic));
+        // A group that has moved is also in the last sample of its old coordinator.
+        let mut seen = HashSet::new();
+        lags.retain(|lag| seen.insert((lag.group.clone(), lag.topic.clone())));
+        let total = lags.len().try_into().unwrap_or(u32::MAX);
+        // Another node needs all of them, because its client may not see the highest.
+        if call.session.origin() != Origin::Node {
+            lags.sort_unstable_by(|a, b| (b.lag, &a.group, &a.topic).cmp(&(a.lag, &b.group, &b.topic)));
+            lags.truncate(LISTED_MAX);
+        }
+        Ok(v1::ListLagsResponse { lags, total, errors })
+    }
+}
+
+/// Returns the connections of clients.
+impl AdminCall<Monitor> for v1::ListConnectionsRequest {
+    type Right = to::DescribeCluster;
+
+    async fn run(self, call: &Call<'_, Self::Right, Monitor>) -> Reply<Self> {
+        let monitor = call.service;
+        let mut connections = monitor.own_connections(&self.contains);
+        let mut total = connections.len() as u32;
+        let mut errors = Vec::new();
+        let parts = monitor.ask_others(call.session.origin(), &self, &mut errors);
+        for part in parts.await {
+            connections.extend(part.connections);
+            total = total.saturating_add(part.total);
+        }
+        connections.sort_unstable_by_key(|open| Reverse(open.age_ms));
+        connections.truncate(LISTED_MAX);
+        Ok(v1::ListConnectionsResponse { connections, total, errors })
+    }
+}
+
+impl Monitor {
     fn own_history(
         &self,
         session: &Session,
@@ -78,62 +126,6 @@ impl Monitor {
         let step_ms = ticks as u32 * TICK_MS;
         let end_ms = (now / ticks) as i64 * i64::from(step_ms);
         v1::GetMetricHistoryResponse { series, end_ms, step_ms, errors }
-    }
-
-    /// Returns the lags of the last sample.
-    pub fn lags(
-        &self,
-        session: Session,
-        origin: Origin,
-        request: v1::ListLagsRequest,
-    ) -> BoxFuture<'_, v1::ListLagsResponse> {
-        Box::pin(async move {
-            let topics: HashSet<_> = request.topics.iter().collect();
-            let mut lags = Vec::new();
-            let is_selected = |lag: &&v1::TopicLag| topics.is_empty() || topics.contains(&lag.topic);
-            let mut errors =
-                self.read_samples(|samples| lags.extend(samples.lags.iter().filter(is_selected).cloned()));
-            let parts = self.ask_others(origin, &request, &mut errors);
-            for part in parts.await {
-                lags.extend(part.lags);
-                errors.extend(part.errors);
-            }
-            let rights = session.rights();
-            lags.retain(|lag| rights.lists_group(&lag.group) && rights.lists_topic(&lag.topic));
-            // A group that has moved is also in the last sample of its old coordinator.
-            let mut seen = HashSet::new();
-            lags.retain(|lag| seen.insert((lag.group.clone(), lag.topic.clone())));
-            let total = lags.len().try_into().unwrap_or(u32::MAX);
-            // Another node needs all of them, because its client may not see the highest.
-            if origin != Origin::Node {
-                lags.sort_unstable_by(|a, b| (b.lag, &a.group, &a.topic).cmp(&(a.lag, &b.group, &b.topic)));
-                lags.truncate(LISTED_MAX);
-            }
-            v1::ListLagsResponse { lags, total, errors }
-        })
-    }
-
-    /// Returns the connections of clients.
-    pub fn connections(
-        &self,
-        session: Session,
-        origin: Origin,
-        request: v1::ListConnectionsRequest,
-    ) -> BoxFuture<'_, Result<v1::ListConnectionsResponse, BrokerError>> {
-        Box::pin(async move {
-            session.rights().require(to::DescribeCluster, "ListConnections")?;
-            let mut connections = self.own_connections(&request.contains);
-            let mut total = connections.len() as u32;
-            let mut errors = Vec::new();
-            let parts = self.ask_others(origin, &request, &mut errors);
-            for part in parts.await {
-                connections.extend(part.connections);
-                total = total.saturating_add(part.total);
-            }
-            connections.sort_unstable_by_key(|open| Reverse(open.age_ms));
-            connections.truncate(LISTED_MAX);
-            Ok(v1::ListConnectionsResponse { connections, total, errors })
-        })
     }
 
     /// Returns the connections to this node that have `wanted` in one of their texts.

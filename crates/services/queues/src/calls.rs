@@ -5,6 +5,7 @@
 mod bindings;
 mod browse;
 mod create;
+mod delete;
 mod describe;
 mod import;
 mod policies;

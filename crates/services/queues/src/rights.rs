@@ -7,6 +7,7 @@
 //! - A deny rule wins over every permission and tag.
 
 mod messages;
+mod of_calls;
 mod topology;
 
 use std::borrow::Cow;
@@ -19,6 +20,7 @@ use highwater_types::TopicId;
 use highwater_types::limits::NAME_KEPT_BYTES_MAX;
 
 pub(crate) use self::messages::{remove_forbidden, remove_unnamed_topics};
+pub(crate) use self::of_calls::{OnExchange, OnQueue, any_queue_of, queue_of};
 use crate::QueueSession;
 
 /// What permissions call the exchange without a name.

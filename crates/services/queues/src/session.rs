@@ -113,10 +113,14 @@ impl QueueSession {
 
     /// Finds a queue on which the client may perform an action, unless it is exclusive to another connection.
     pub async fn find<A: Action>(&self, action: A, name: &str) -> Result<QueueGrant<A>, QueueError> {
-        let found = self.find_any(action, name).await?;
+        self.unless_locked(self.find_any(action, name).await?)
+    }
+
+    /// The caller must have checked the right.
+    pub(crate) fn unless_locked<A>(&self, found: QueueOnTopic) -> Result<QueueGrant<A>, QueueError> {
         match found.queue.properties.exclusive_to {
             owner @ Some(_) if owner != self.connection => {
-                Err(RoutingError::Locked { name: name.into(), owner }.into())
+                Err(RoutingError::Locked { name: found.queue.name.clone(), owner }.into())
             }
             _ => Ok(QueueGrant::checked(found)),
         }
@@ -227,17 +231,6 @@ impl QueueSession {
         self.engine.purge(&queue.topic()).await
     }
 
-    /// Deletes a queue with its messages, so that it can be brought back for a while.
-    pub fn delete<'a>(
-        &'a self,
-        queue: &'a QueueGrant<to::DeleteTopic>,
-    ) -> BoxFuture<'a, Result<(), QueueError>> {
-        Box::pin(async move {
-            let deleted = self.broker.queues().delete_restorably(queue.queue()).await;
-            deleted.inspect_err(|error| self.log_failure(queue, error))
-        })
-    }
-
     /// Deletes a queue for ever, as RabbitMQ does, but can refuse one with consumers or messages. Returns how many were
     /// waiting.
     pub fn delete_unless<'a>(
@@ -297,7 +290,7 @@ impl QueueSession {
         })
     }
 
-    fn log_failure(&self, queue: &QueueGrant<to::DeleteTopic>, error: &QueueError) {
+    pub(crate) fn log_failure(&self, queue: &QueueGrant<to::DeleteTopic>, error: &QueueError) {
         match error {
             QueueError::Broker(error) => self.log_kept(queue, error),
             QueueError::Routing(error) => {

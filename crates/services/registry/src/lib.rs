@@ -1,13 +1,14 @@
 //! The schema registry: a state machine over the internal topic `__highwater_schemas`.
 //!
 //! ```text
-//! RegistrySession ─▶ rights ─▶ decide ─▶ log ─▶ the topic ─▶ log ─▶ Catalog ─┬─▶ RegistrySession
-//!                                                                            └─▶ validation ◀─ broker
+//! calls ─▶ rights ─▶ decide ─▶ log ─▶ the topic ─▶ log ─▶ Catalog ─┬─▶ calls
+//!                                                                  └─▶ validation ◀─ broker
 //! ```
 //!
 //! The registry has no leader of its own: any node decides on its newest catalog, and the order of the topic settles who
 //! was first. docs/internals/schemas.md has the rules SR1 to SR9.
 
+mod calls;
 mod catalog;
 mod decide;
 mod definition;
@@ -16,7 +17,6 @@ mod log;
 mod parsed_schemas;
 mod registry;
 mod rights;
-mod session;
 mod settings;
 mod subject;
 mod validation;
@@ -24,4 +24,3 @@ mod version_property;
 mod wire;
 
 pub use registry::{Registry, RegistryMemory};
-pub use session::{Answer, RegistrySession};

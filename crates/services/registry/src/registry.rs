@@ -20,7 +20,6 @@ use crate::definition::StoredSchema;
 use crate::log::{Log, Outcome};
 use crate::parsed_schemas::ParsedSchemas;
 use crate::rights::{readable_schema, require_schema};
-use crate::session::RegistrySession;
 use crate::validation::Validator;
 
 /// Parsing a large schema takes tens of megabytes for a moment.
@@ -81,12 +80,6 @@ impl Registry {
             waiting_bytes: Arc::new(Semaphore::new(WAITING_BYTES_MAX)),
             _validator: validator,
         }))
-    }
-
-    /// Opens a session for one call. Fails unless the sender has logged in.
-    pub fn session(&self, rights: Rights) -> Result<RegistrySession, BrokerError> {
-        rights.check_login()?;
-        Ok(RegistrySession { registry: self.clone(), rights })
     }
 
     /// Returns the parsed schema of a record. Pass the time at which the record was fetched as `fresh_since`: the unknown

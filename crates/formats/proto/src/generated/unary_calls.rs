@@ -147,6 +147,12 @@ unary_call!("highwater.v1.MonitorService", "GetMetricHistory", v1::GetMetricHist
 unary_call!("highwater.v1.MonitorService", "ListLags", v1::ListLagsRequest, v1::ListLagsResponse);
 unary_call!("highwater.v1.MonitorService", "ListConnections", v1::ListConnectionsRequest, v1::ListConnectionsResponse);
 unary_call!("highwater.v1.MonitorService", "GetNodeDiagnostics", v1::GetNodeDiagnosticsRequest, v1::GetNodeDiagnosticsResponse);
+dispatch! { v1::monitor_service_server::MonitorService;
+    get_metric_history(v1::GetMetricHistoryRequest),
+    list_lags(v1::ListLagsRequest),
+    list_connections(v1::ListConnectionsRequest),
+    get_node_diagnostics(v1::GetNodeDiagnosticsRequest),
+}
 unary_call!("highwater.v1.RecordService", "InitWriter", v1::InitWriterRequest, v1::InitWriterResponse);
 unary_call!("highwater.v1.RecordService", "Write", v1::WriteRequest, v1::WriteResponse);
 unary_call!("highwater.v1.RecordService", "Read", v1::ReadRequest, v1::ReadResponse);
@@ -177,6 +183,15 @@ unary_call!("highwater.v1.RabbitMqService", "SetDefinition", v1::SetDefinitionRe
 unary_call!("highwater.v1.RabbitMqService", "DeleteDefinition", v1::DeleteDefinitionRequest, v1::DeleteDefinitionResponse);
 unary_call!("highwater.v1.RabbitMqService", "ListVirtualHosts", v1::ListVirtualHostsRequest, v1::ListVirtualHostsResponse);
 unary_call!("highwater.v1.RabbitMqService", "ListExchanges", v1::ListExchangesRequest, v1::ListExchangesResponse);
+dispatch! { v1::rabbit_mq_service_server::RabbitMqService;
+    import_definitions(v1::ImportDefinitionsRequest),
+    export_definitions(v1::ExportDefinitionsRequest),
+    list_definitions(v1::ListDefinitionsRequest),
+    set_definition(v1::SetDefinitionRequest),
+    delete_definition(v1::DeleteDefinitionRequest),
+    list_virtual_hosts(v1::ListVirtualHostsRequest),
+    list_exchanges(v1::ListExchangesRequest),
+}
 unary_call!("highwater.v1.SchemaService", "RegisterSchema", v1::RegisterSchemaRequest, v1::RegisterSchemaResponse);
 unary_call!("highwater.v1.SchemaService", "FindSchema", v1::FindSchemaRequest, v1::FindSchemaResponse);
 unary_call!("highwater.v1.SchemaService", "GetSchema", v1::GetSchemaRequest, v1::GetSchemaResponse);
@@ -188,6 +203,19 @@ unary_call!("highwater.v1.SchemaService", "CheckSchemaCompatibility", v1::CheckS
 unary_call!("highwater.v1.SchemaService", "GetSchemaSettings", v1::GetSchemaSettingsRequest, v1::GetSchemaSettingsResponse);
 unary_call!("highwater.v1.SchemaService", "AlterSchemaSettings", v1::AlterSchemaSettingsRequest, v1::AlterSchemaSettingsResponse);
 unary_call!("highwater.v1.SchemaService", "ImportSchemas", v1::ImportSchemasRequest, v1::ImportSchemasResponse);
+dispatch! { v1::schema_service_server::SchemaService;
+    register_schema(v1::RegisterSchemaRequest),
+    find_schema(v1::FindSchemaRequest),
+    get_schema(v1::GetSchemaRequest),
+    get_schema_version(v1::GetSchemaVersionRequest),
+    list_subjects(v1::ListSubjectsRequest),
+    list_schema_versions(v1::ListSchemaVersionsRequest),
+    delete_schema_versions(v1::DeleteSchemaVersionsRequest),
+    check_schema_compatibility(v1::CheckSchemaCompatibilityRequest),
+    get_schema_settings(v1::GetSchemaSettingsRequest),
+    alter_schema_settings(v1::AlterSchemaSettingsRequest),
+    import_schemas(v1::ImportSchemasRequest),
+}
 unary_call!("highwater.v1.WorkService", "Take", v1::TakeRequest, v1::TakeResponse);
 unary_call!("highwater.v1.WorkService", "Extend", v1::ExtendRequest, v1::ExtendResponse);
 unary_call!("highwater.v1.WorkService", "Settle", v1::SettleRequest, v1::SettleResponse);

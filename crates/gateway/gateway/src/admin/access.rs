@@ -59,7 +59,7 @@ impl AdminCall for v1::ListUsersRequest {
         let mut names: Vec<String> = records.users.keys().chain(records.accounts.keys()).cloned().collect();
         names.sort_unstable();
         names.dedup();
-        Ok(v1::ListUsersResponse { names, authorities: call.gateway.access().authorities() })
+        Ok(v1::ListUsersResponse { names, authorities: call.service.access().authorities() })
     }
 }
 
@@ -111,7 +111,7 @@ impl AdminCall for v1::RevokeCertificatesRequest {
     type Right = to::AlterCluster;
 
     async fn run(self, call: &Call<'_, Self::Right>) -> Reply<Self> {
-        let (user, now) = (self.user, call.gateway.clock().now());
+        let (user, now) = (self.user, call.service.clock().now());
         let own = call.session.rights().own_certificate(&user);
         let issued_before = revoked_before(&user, own, now)?;
         let revoked = call.revoke_certificates(&user, issued_before).await;
@@ -132,7 +132,7 @@ impl AdminCall for v1::CreateConsoleLinkRequest {
         };
         if rights.user().is_some() {
             // Browsers keep the fragment to themselves, so the secret is in no log.
-            url += &format!("#/login/{}", call.gateway.browser_logins().issue(rights, Carrier::Link));
+            url += &format!("#/login/{}", call.service.browser_logins().issue(rights, Carrier::Link));
         }
         Ok(v1::CreateConsoleLinkResponse { url })
     }

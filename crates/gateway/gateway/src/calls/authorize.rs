@@ -68,8 +68,5 @@ authorize! {
     CommitRequest: SetOffsets group, Transact transaction;
     LeaveGroupRequest: JoinGroup group;
     CommitOffsetsRequest: SetOffsets group, Consume each offsets, Transact transaction;
-    ResetOffsetsRequest: SetOffsets group, Consume each offsets;
     FetchOffsetsRequest: DescribeGroup group, DescribeTopic each topics;
-    DeleteOffsetsRequest: DeleteOffsets group, Consume each topics;
-    DescribeGroupRequest: DescribeGroup group;
 }

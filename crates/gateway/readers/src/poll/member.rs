@@ -130,8 +130,10 @@ impl<'a> Member<'a> {
     }
 
     async fn members(&self) -> Result<Vec<v1::GroupMember>, BrokerError> {
-        let request = v1::DescribeGroupRequest { group: self.token.group.clone(), include_lag: false };
-        match self.ask(request, |session, request| session.describe_group(request)).await {
+        let described = self.ask(self.token.group.clone(), |session, group| {
+            Box::pin(async move { session.grant(to::DescribeGroup, &group)?.describe_at_coordinator().await })
+        });
+        match described.await {
             Err(error) if error.code == ErrorCode::UnknownGroup => Ok(Vec::new()),
             described => Ok(described?.members),
         }

@@ -1,22 +1,33 @@
 //! `ListBindings`: the ways by which messages reach a queue.
 
-use highwater_broker::BrokerError;
+use highwater_gateway::admin::{AdminCall, Call, Reply, Scope};
 use highwater_gateway::to;
 use highwater_proto::v1;
 use highwater_routing::Argument;
 
-use super::broker_error;
 use crate::QueueSession;
+use crate::rights::{OnQueue, any_queue_of};
 
 /// Nobody reads more, and the response stays small.
 const LISTED_MAX: usize = 1000;
 
-impl QueueSession {
-    /// Returns the bindings of a queue to the exchanges that the client may see.
-    pub async fn bindings(&self, queue: &str) -> Result<v1::ListBindingsResponse, BrokerError> {
-        self.find_any(to::DescribeTopic, queue).await.map_err(broker_error)?;
-        let mut all = self.queues().bindings_of(queue);
-        all.retain(|binding| self.lists_exchange(&binding.exchange));
+/// Returns the bindings of a queue to the exchanges that the client may see.
+impl AdminCall<QueueSession> for v1::ListBindingsRequest {
+    type Right = OnQueue<to::DescribeTopic>;
+
+    fn scope(&self) -> Scope<'_> {
+        Scope::Named(&self.name)
+    }
+
+    fn virtual_host(&self) -> &str {
+        &self.virtual_host
+    }
+
+    async fn run(self, call: &Call<'_, Self::Right, QueueSession>) -> Reply<Self> {
+        let queues = call.service;
+        any_queue_of(call).await?;
+        let mut all = queues.queues().bindings_of(&self.name);
+        all.retain(|binding| queues.lists_exchange(&binding.exchange));
         let bindings = all.iter().take(LISTED_MAX).map(|binding| v1::QueueBinding {
             exchange: binding.exchange.to_string(),
             routing_key: binding.routing_key.to_string(),

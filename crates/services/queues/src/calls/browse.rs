@@ -1,22 +1,21 @@
 //! `BrowseQueue`: reads the unfinished messages of a queue from its log. Never delivers one, so looking at a queue
 //! changes neither the order of its messages nor their delivery counts.
 
-use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
-use highwater_broker::BrokerError;
 use highwater_consumer_groups::GroupName;
+use highwater_gateway::admin::{AdminCall, Call, Reply, Scope};
 use highwater_gateway::convert::broker_error::detail;
 use highwater_gateway::{MessageLimit, to};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset};
 use prost::Message as _;
 
-use super::broker_error;
 use super::describe::dead_letter;
 use crate::QueueSession;
 use crate::amqp_headers::amqp_headers;
 use crate::api_messages::content;
 use crate::message::{PROPERTIES, PublishedMessage, read_record};
+use crate::rights::{OnQueue, queue_of};
 
 const PAGE_MESSAGES_MAX: usize = 50;
 /// A page ends with the message that reaches this size.
@@ -26,63 +25,69 @@ const READ_BYTES: u32 = 64 << 10;
 /// Room for the tag and the length of a message, and for the offset of the next page.
 const FRAME_BYTES: usize = 16;
 
-impl QueueSession {
-    /// Returns a page of the messages that wait or are held. They count toward the client's quota.
-    pub fn browse(
-        &self,
-        request: v1::BrowseQueueRequest,
-    ) -> BoxFuture<'_, Result<v1::BrowseQueueResponse, BrokerError>> {
-        Box::pin(async move {
-            let queue = self.find(to::Consume, &request.name).await.map_err(broker_error)?.topic();
-            let mut meter = self.session.meter(Transfer::Consume);
-            meter.ready().await;
-            let inspected = self.inspect(&queue).await?;
-            let (floor, end) = (inspected.backlog.floor.unwrap_or(inspected.log.start), inspected.log.end);
-            let mut next = Offset(request.from_offset.try_into().unwrap_or(i64::MAX)).max(floor).min(end);
-            let (mut messages, mut bytes) = (Vec::new(), 0);
-            let limit = MessageLimit::of(request.max_message_bytes);
-            let group = GroupName::new(queue.name.as_str())?;
-            let open = match next < end {
-                true if queue.stream.is_some() => std::iter::once(next..end).collect(),
-                true => self.engine.0.calls.unfinished(&group, queue.partition_id(), next..end).await?.ranges,
-                false => Vec::new(),
+/// Returns a page of the messages that wait or are held. They count toward the client's quota.
+impl AdminCall<QueueSession> for v1::BrowseQueueRequest {
+    type Right = OnQueue<to::Consume>;
+
+    fn scope(&self) -> Scope<'_> {
+        Scope::Named(&self.name)
+    }
+
+    fn virtual_host(&self) -> &str {
+        &self.virtual_host
+    }
+
+    async fn run(self, call: &Call<'_, Self::Right, QueueSession>) -> Reply<Self> {
+        let queues = call.service;
+        let queue = queue_of(call).await?.topic();
+        let mut meter = queues.session.meter(Transfer::Consume);
+        meter.ready().await;
+        let inspected = queues.inspect(&queue).await?;
+        let (floor, end) = (inspected.backlog.floor.unwrap_or(inspected.log.start), inspected.log.end);
+        let mut next = Offset(self.from_offset.try_into().unwrap_or(i64::MAX)).max(floor).min(end);
+        let (mut messages, mut bytes) = (Vec::new(), 0);
+        let limit = MessageLimit::of(self.max_message_bytes);
+        let group = GroupName::new(queue.name.as_str())?;
+        let open = match next < end {
+            true if queue.stream.is_some() => std::iter::once(next..end).collect(),
+            true => queues.engine.0.calls.unfinished(&group, queue.partition_id(), next..end).await?.ranges,
+            false => Vec::new(),
+        };
+        let first_open =
+            |from: Offset| Some(open.get(open.partition_point(|range| range.end <= from))?.start.max(from));
+        'page: for _ in 0..PAGE_MESSAGES_MAX {
+            let Some(first) = first_open(next) else { break };
+            next = first.next();
+            let records = match queues.engine.read_at_most(&queue, first, READ_BYTES).await {
+                // The message was finished and deleted a moment ago.
+                Err(error) if error.code == ErrorCode::OffsetOutOfRange => continue,
+                records => records?,
             };
-            let first_open =
-                |from: Offset| Some(open.get(open.partition_point(|range| range.end <= from))?.start.max(from));
-            'page: for _ in 0..PAGE_MESSAGES_MAX {
-                let Some(first) = first_open(next) else { break };
-                next = first.next();
-                let records = match self.engine.read_at_most(&queue, first, READ_BYTES).await {
-                    // The message was finished and deleted a moment ago.
-                    Err(error) if error.code == ErrorCode::OffsetOutOfRange => continue,
-                    records => records?,
-                };
-                if records.is_empty() && queue.stream.is_some() {
-                    // Only markers and aborted records are left.
-                    next = end;
+            if records.is_empty() && queue.stream.is_some() {
+                // Only markers and aborted records are left.
+                next = end;
+            }
+            for record in records {
+                let offset = Offset(record.offset());
+                if offset < first || first_open(offset) != Some(offset) {
+                    continue;
                 }
-                for record in records {
-                    let offset = Offset(record.offset());
-                    if offset < first || first_open(offset) != Some(offset) {
-                        continue;
-                    }
-                    let message = browsed(&request.name, record, limit);
-                    let size = message.encoded_len() + FRAME_BYTES;
-                    if !messages.is_empty() && bytes + size > limit.safe_bytes() {
-                        next = offset;
-                        break 'page;
-                    }
-                    bytes += size;
-                    messages.push(message);
-                    next = offset.next();
-                    if messages.len() == PAGE_MESSAGES_MAX || bytes >= PAGE_BYTES {
-                        break 'page;
-                    }
+                let message = browsed(&self.name, record, limit);
+                let size = message.encoded_len() + FRAME_BYTES;
+                if !messages.is_empty() && bytes + size > limit.safe_bytes() {
+                    next = offset;
+                    break 'page;
+                }
+                bytes += size;
+                messages.push(message);
+                next = offset.next();
+                if messages.len() == PAGE_MESSAGES_MAX || bytes >= PAGE_BYTES {
+                    break 'page;
                 }
             }
-            meter.count(bytes);
-            Ok(v1::BrowseQueueResponse { messages, next_offset: first_open(next).map(|offset| offset.0) })
-        })
+        }
+        meter.count(bytes);
+        Ok(v1::BrowseQueueResponse { messages, next_offset: first_open(next).map(|offset| offset.0) })
     }
 }
 

@@ -1,7 +1,7 @@
 //! `CreateQueue` and `AlterQueue`, which also create the queue for dead letters.
 
-use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, QueueError};
+use highwater_gateway::admin::{AdminCall, Call, Reply, Scope};
 use highwater_gateway::to;
 use highwater_proto::v1;
 use highwater_routing::{DEFAULT_EXCHANGE, Overflow, QueueOptions, QueueProperties, RoutingError};
@@ -9,56 +9,74 @@ use highwater_routing::{DEFAULT_EXCHANGE, Overflow, QueueOptions, QueuePropertie
 use super::broker_error;
 use super::settings::{self, SettingsChange};
 use crate::QueueSession;
+use crate::rights::{OnQueue, queue_of};
+
+/// Creates a queue, unless it exists with the same settings.
+impl AdminCall<QueueSession> for v1::CreateQueueRequest {
+    type Right = OnQueue<to::CreateTopic>;
+
+    fn scope(&self) -> Scope<'_> {
+        Scope::Named(&self.name)
+    }
+
+    fn virtual_host(&self) -> &str {
+        &self.virtual_host
+    }
+
+    async fn run(self, call: &Call<'_, Self::Right, QueueSession>) -> Reply<Self> {
+        let queues = call.service;
+        queues.check_dead_letter_queue(&self.name, &self.dead_letter_queue)?;
+        let mut options = settings::of_new(&self)?;
+        // A request that names no overflow also accepts a queue that was created to drop.
+        let drops = |known: &QueueOptions| known.overflow == Overflow::DropHead;
+        if self.overflow() == v1::QueueOverflow::Unspecified
+            && queues.queues().known_queue(&self.name).is_some_and(|known| {
+                drops(known.queue.properties.declared.as_deref().unwrap_or(known.queue.own_options()))
+            })
+        {
+            options.overflow = Overflow::DropHead;
+        }
+        let properties = durable(options);
+        queues.prepare_dead_letter_queue(&self.name, &self.dead_letter_queue).await?;
+        let (created, is_new) = queues.declare_checked(&self.name, properties).await.map_err(broker_error)?;
+        Ok(v1::CreateQueueResponse {
+            is_new,
+            topic: created.topic_name.to_string(),
+            is_ordered: !self.order_by.is_empty(),
+        })
+    }
+}
+
+/// Changes the settings of a queue.
+impl AdminCall<QueueSession> for v1::AlterQueueRequest {
+    type Right = OnQueue<to::AlterTopicSettings>;
+
+    fn scope(&self) -> Scope<'_> {
+        Scope::Named(&self.name)
+    }
+
+    fn virtual_host(&self) -> &str {
+        &self.virtual_host
+    }
+
+    async fn run(self, call: &Call<'_, Self::Right, QueueSession>) -> Reply<Self> {
+        let queues = call.service;
+        let found = queue_of(call).await?;
+        let dead_letter_queue = self.dead_letter_queue.clone().unwrap_or_default();
+        queues.check_dead_letter_queue(&self.name, &dead_letter_queue)?;
+        // A lower limit would turn the waiting messages into dead letters.
+        if found.queue().properties.options.dead_letter_exchange.is_some() {
+            queues.check_found_queue(to::Consume, &found.found)?;
+        }
+        let change = SettingsChange::new(self)?;
+        queues.prepare_dead_letter_queue(&found.queue().name, &dead_letter_queue).await?;
+        let altered =
+            queues.broker.queues().alter_queue(found.queue(), |settings| change.apply(settings)).await;
+        altered.map(|()| v1::AlterQueueResponse {}).map_err(broker_error)
+    }
+}
 
 impl QueueSession {
-    /// Creates a queue, unless it exists with the same settings.
-    pub fn create(
-        &self,
-        request: v1::CreateQueueRequest,
-    ) -> BoxFuture<'_, Result<v1::CreateQueueResponse, BrokerError>> {
-        Box::pin(async move {
-            self.check_queue(to::CreateTopic, &request.name)?;
-            self.check_dead_letter_queue(&request.name, &request.dead_letter_queue)?;
-            let mut options = settings::of_new(&request)?;
-            // A request that names no overflow also accepts a queue that was created to drop.
-            let drops = |known: &QueueOptions| known.overflow == Overflow::DropHead;
-            if request.overflow() == v1::QueueOverflow::Unspecified
-                && self.queues().known_queue(&request.name).is_some_and(|known| {
-                    drops(known.queue.properties.declared.as_deref().unwrap_or(known.queue.own_options()))
-                })
-            {
-                options.overflow = Overflow::DropHead;
-            }
-            let properties = durable(options);
-            self.prepare_dead_letter_queue(&request.name, &request.dead_letter_queue).await?;
-            let (created, is_new) =
-                self.declare_checked(&request.name, properties).await.map_err(broker_error)?;
-            Ok(v1::CreateQueueResponse {
-                is_new,
-                topic: created.topic_name.to_string(),
-                is_ordered: !request.order_by.is_empty(),
-            })
-        })
-    }
-
-    /// Changes the settings of a queue.
-    pub fn alter(&self, request: v1::AlterQueueRequest) -> BoxFuture<'_, Result<(), BrokerError>> {
-        Box::pin(async move {
-            let found = self.find(to::AlterTopicSettings, &request.name).await.map_err(broker_error)?;
-            let dead_letter_queue = request.dead_letter_queue.clone().unwrap_or_default();
-            self.check_dead_letter_queue(&request.name, &dead_letter_queue)?;
-            // A lower limit would turn the waiting messages into dead letters.
-            if found.queue().properties.options.dead_letter_exchange.is_some() {
-                self.check_found_queue(to::Consume, &found.found)?;
-            }
-            let change = SettingsChange::new(request)?;
-            self.prepare_dead_letter_queue(&found.queue().name, &dead_letter_queue).await?;
-            let altered =
-                self.broker.queues().alter_queue(found.queue(), |settings| change.apply(settings)).await;
-            altered.map_err(broker_error)
-        })
-    }
-
     fn check_dead_letter_queue(&self, queue: &str, name: &str) -> Result<(), BrokerError> {
         if name.is_empty() { Ok(()) } else { self.check_dead_letters(queue, DEFAULT_EXCHANGE, Some(name)) }
     }

@@ -5,11 +5,13 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::join_all;
 use highwater_broker::{BrokerError, QueueOnTopic};
 use highwater_consumer_groups::share::{CrowdingKey, ShareDescription};
+use highwater_gateway::admin::{AdminCall, AnyUser, Call, Reply, Scope};
 use highwater_gateway::convert::broker_error::detail;
 use highwater_gateway::convert::bytes_or;
+use highwater_gateway::leader_calls::RETRY_INTERVAL;
 use highwater_gateway::to;
 use highwater_proto::v1;
 use highwater_routing::HostName;
@@ -17,15 +19,14 @@ use highwater_types::limits::QUEUES_PER_PAGE_MAX;
 use highwater_types::{ErrorCode, NamePart, Offset};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{broker_error, settings};
+use super::settings;
 use crate::api_messages::last_removal;
 use crate::ordered::key_of;
+use crate::rights::{OnQueue, any_queue_of};
 use crate::{Inspected, QueueSession, QueueTopic, consumer_timeout, read_records, stored};
 
 /// Maximum time to wait for the leader and the coordinator of a queue. Their data is then missing.
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Delay before a queue without a leader is asked again.
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// With the longest names, so many fit into a response of 4 MiB.
 const SETTINGS_PER_PAGE_MAX: usize = 2000;
 /// Maximum number of dead letters in a description.
@@ -39,37 +40,96 @@ const SHOWN_KEY_BYTES_MAX: usize = 255;
 /// Queues, each with the session in its host.
 type Page<'a> = Vec<(&'a QueueSession, QueueOnTopic)>;
 
-impl QueueSession {
-    /// Returns a page of the queues that the client may see.
-    pub fn list(
-        &self,
-        request: v1::ListQueuesRequest,
-    ) -> BoxFuture<'_, Result<v1::ListQueuesResponse, BrokerError>> {
-        Box::pin(async move {
-            let limit = bytes_or(request.page_size, QUEUES_PER_PAGE_MAX).min(QUEUES_PER_PAGE_MAX);
-            let hosts = self.in_listed_hosts(request.all_virtual_hosts);
-            let (page, next_page_token) = self.page(&hosts, &request, limit)?;
-            let queues = join_all(page.iter().map(|(host, queue)| host.summarize(queue))).await;
-            let queues = queues.into_iter().map(|(queue, _)| queue).collect();
-            Ok(v1::ListQueuesResponse { queues, next_page_token, virtual_host: request.virtual_host })
-        })
+/// Returns a page of the queues that the client may see.
+impl AdminCall<QueueSession> for v1::ListQueuesRequest {
+    type Right = AnyUser;
+
+    fn virtual_host(&self) -> &str {
+        &self.virtual_host
     }
 
-    /// Returns a page of the own settings of the queues that the client may see, in all hosts.
-    ///
-    /// # Errors
-    /// Returns an error if the token is malformed.
-    pub fn list_settings(
-        &self,
-        v1::ListQueueSettingsRequest { page_token }: v1::ListQueueSettingsRequest,
-    ) -> Result<v1::ListQueueSettingsResponse, BrokerError> {
-        let request = v1::ListQueuesRequest { page_token, all_virtual_hosts: true, ..Default::default() };
-        let hosts = self.in_listed_hosts(true);
-        let (page, next_page_token) = self.page(&hosts, &request, SETTINGS_PER_PAGE_MAX)?;
+    async fn run(self, call: &Call<'_, Self::Right, QueueSession>) -> Reply<Self> {
+        let queues = call.service;
+        let limit = bytes_or(self.page_size, QUEUES_PER_PAGE_MAX).min(QUEUES_PER_PAGE_MAX);
+        let hosts = queues.in_listed_hosts(self.all_virtual_hosts);
+        let (page, next_page_token) = queues.page(&hosts, &self, limit)?;
+        let summaries = join_all(page.iter().map(|(host, queue)| host.summarize(queue))).await;
+        let queues = summaries.into_iter().map(|(queue, _)| queue).collect();
+        Ok(v1::ListQueuesResponse { queues, next_page_token, virtual_host: self.virtual_host })
+    }
+}
+
+/// Returns a page of the own settings of the queues that the client may see, in all hosts.
+impl AdminCall<QueueSession> for v1::ListQueueSettingsRequest {
+    type Right = AnyUser;
+
+    async fn run(self, call: &Call<'_, Self::Right, QueueSession>) -> Reply<Self> {
+        let queues = call.service;
+        let all = v1::ListQueuesRequest {
+            page_token: self.page_token,
+            all_virtual_hosts: true,
+            ..Default::default()
+        };
+        let hosts = queues.in_listed_hosts(true);
+        let (page, next_page_token) = queues.page(&hosts, &all, SETTINGS_PER_PAGE_MAX)?;
         let queues = page.iter().map(|(host, found)| settings::own(found, |target| host.lists_queue(target)));
         Ok(v1::ListQueueSettingsResponse { queues: queues.collect(), next_page_token })
     }
+}
 
+/// Describes a queue and, on request, its consumers and failed messages.
+impl AdminCall<QueueSession> for v1::DescribeQueueRequest {
+    type Right = OnQueue<to::DescribeTopic>;
+
+    fn scope(&self) -> Scope<'_> {
+        Scope::Named(&self.name)
+    }
+
+    fn virtual_host(&self) -> &str {
+        &self.virtual_host
+    }
+
+    async fn run(self, call: &Call<'_, Self::Right, QueueSession>) -> Reply<Self> {
+        let queues = call.service;
+        let found = any_queue_of(call).await?;
+        let (queue, inspected) = queues.summarize(&found).await;
+        let mut answer = v1::DescribeQueueResponse {
+            queue: Some(queue),
+            actions: queues.actions_on(&found),
+            ..Default::default()
+        };
+        let Some(inspected) = inspected.filter(|_| self.include_messages) else { return Ok(answer) };
+        let described = queues.engine.describe(&QueueTopic::from(found.clone()), &inspected).await?;
+        answer.dead_letters = queues.dead_letters(&found, &described).await?;
+        if let Some(crowding) = described.crowding_key {
+            answer.crowding_key = Some(queues.name_key(&found, crowding).await);
+        }
+        let ShareDescription { consumers, held, returned, .. } = described;
+        let consumers = consumers.into_iter().map(|found| v1::QueueConsumer {
+            consumer_id: found.consumer.as_str().to_owned(),
+            client: found.consumer.client().to_owned(),
+            held: found.held,
+            capacity: found.capacity,
+        });
+        let held = held.into_iter().map(|record| v1::HeldQueueMessage {
+            offset: record.offset.0,
+            consumer_id: record.consumer.as_str().to_owned(),
+            client: record.consumer.client().to_owned(),
+            since_ms: record.since.map(|since| since.0),
+            returns: record.returns,
+        });
+        let returned = returned.into_iter().map(|record| v1::ReturnedQueueMessage {
+            offset: record.offset.0,
+            returns: record.returns,
+            ready_ms: record.ready_at.0,
+        });
+        (answer.consumers, answer.held) = (consumers.collect(), held.collect());
+        answer.returned = returned.collect();
+        Ok(answer)
+    }
+}
+
+impl QueueSession {
     /// Returns up to `limit` queues, and the token of the next page.
     fn page<'a>(
         &self,
@@ -120,51 +180,6 @@ impl QueueSession {
                 .map(|(host, name)| (Some(host.into()), name))
                 .ok_or_else(|| BrokerError::invalid_request("'page_token' must come from the previous page")),
         }
-    }
-
-    /// Describes a queue and, on request, its consumers and failed messages.
-    pub fn describe(
-        &self,
-
-        request: v1::DescribeQueueRequest,
-    ) -> BoxFuture<'_, Result<v1::DescribeQueueResponse, BrokerError>> {
-        Box::pin(async move {
-            let found = self.find_any(to::DescribeTopic, &request.name).await.map_err(broker_error)?;
-            let (queue, inspected) = self.summarize(&found).await;
-            let mut answer = v1::DescribeQueueResponse {
-                queue: Some(queue),
-                actions: self.actions_on(&found),
-                ..Default::default()
-            };
-            let Some(inspected) = inspected.filter(|_| request.include_messages) else { return Ok(answer) };
-            let described = self.engine.describe(&QueueTopic::from(found.clone()), &inspected).await?;
-            answer.dead_letters = self.dead_letters(&found, &described).await?;
-            if let Some(crowding) = described.crowding_key {
-                answer.crowding_key = Some(self.name_key(&found, crowding).await);
-            }
-            let ShareDescription { consumers, held, returned, .. } = described;
-            let consumers = consumers.into_iter().map(|found| v1::QueueConsumer {
-                consumer_id: found.consumer.as_str().to_owned(),
-                client: found.consumer.client().to_owned(),
-                held: found.held,
-                capacity: found.capacity,
-            });
-            let held = held.into_iter().map(|record| v1::HeldQueueMessage {
-                offset: record.offset.0,
-                consumer_id: record.consumer.as_str().to_owned(),
-                client: record.consumer.client().to_owned(),
-                since_ms: record.since.map(|since| since.0),
-                returns: record.returns,
-            });
-            let returned = returned.into_iter().map(|record| v1::ReturnedQueueMessage {
-                offset: record.offset.0,
-                returns: record.returns,
-                ready_ms: record.ready_at.0,
-            });
-            (answer.consumers, answer.held) = (consumers.collect(), held.collect());
-            answer.returned = returned.collect();
-            Ok(answer)
-        })
     }
 
     fn actions_on(&self, found: &QueueOnTopic) -> Vec<String> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, try_join_all};
 use highwater_broker::BrokerError;
+use highwater_gateway::admin::{AdminCall, Call, Reply, Scope};
 use highwater_gateway::to;
 use highwater_proto::v1;
 use highwater_routing::{DEFAULT_EXCHANGE, ExchangeKind, ExchangeProperties};
@@ -14,6 +15,7 @@ use super::{broker_error, full_queue};
 use crate::api_messages::new_content;
 use crate::copies::{MessageCopy, copies};
 use crate::message::write_sender;
+use crate::rights::OnExchange;
 use crate::schema_check::check_schemas;
 use crate::{MissingExchange, Publication, QueueSession, QueueTopic, Reservation};
 
@@ -27,6 +29,43 @@ struct Batch {
     needs_upkeep: bool,
     /// Reserved until the queue contains the messages.
     places: Vec<Reservation>,
+}
+
+/// Subscribes a queue to messages of an exchange. Creates the exchange if it does not exist.
+impl AdminCall<QueueSession> for v1::SubscribeQueueRequest {
+    type Right = OnExchange<to::Consume>;
+
+    fn scope(&self) -> Scope<'_> {
+        Scope::Named(&self.exchange)
+    }
+
+    fn virtual_host(&self) -> &str {
+        &self.virtual_host
+    }
+
+    async fn run(self, call: &Call<'_, Self::Right, QueueSession>) -> Reply<Self> {
+        let queues = call.service;
+        let v1::SubscribeQueueRequest { queue, exchange, routing_keys, .. } = self;
+        let routing = queues.queues();
+        routing_keys.iter().try_for_each(|key| queues.check_source(&exchange, key))?;
+        queues.check_bound_queue(&queue)?;
+        let found = queues.find(to::DescribeTopic, &queue).await.map_err(broker_error)?;
+        // This node may have learnt of the queue and its topic only now.
+        queues.check_bound_queue(&queue)?;
+        match routing.exchange(&exchange).await.map_err(broker_error) {
+            Err(missing) if missing.code == ErrorCode::UnknownQueue => {
+                if routing_keys.is_empty() {
+                    return Ok(v1::SubscribeQueueResponse {});
+                }
+
+                let properties = ExchangeProperties::new(ExchangeKind::Topic);
+                queues.declare_exchange(&exchange, properties).await.map_err(broker_error)?;
+            }
+            exchange => drop(exchange?),
+        }
+        routing.set_bindings(&exchange, &found.queue().name, &routing_keys).await.map_err(broker_error)?;
+        Ok(v1::SubscribeQueueResponse {})
+    }
 }
 
 impl QueueSession {
@@ -114,31 +153,5 @@ impl QueueSession {
             self.engine.note_growth(topic);
         }
         Ok(())
-    }
-
-    /// Subscribes a queue to messages of an exchange. Creates the exchange if it does not exist.
-    pub fn subscribe(&self, request: v1::SubscribeQueueRequest) -> BoxFuture<'_, Result<(), BrokerError>> {
-        Box::pin(async move {
-            let v1::SubscribeQueueRequest { queue, exchange, routing_keys, .. } = request;
-            let queues = self.queues();
-            self.check_exchange(to::Consume, &exchange)?;
-            routing_keys.iter().try_for_each(|key| self.check_source(&exchange, key))?;
-            self.check_bound_queue(&queue)?;
-            let found = self.find(to::DescribeTopic, &queue).await.map_err(broker_error)?;
-            // This node may have learnt of the queue and its topic only now.
-            self.check_bound_queue(&queue)?;
-            match queues.exchange(&exchange).await.map_err(broker_error) {
-                Err(missing) if missing.code == ErrorCode::UnknownQueue => {
-                    if routing_keys.is_empty() {
-                        return Ok(());
-                    }
-
-                    let properties = ExchangeProperties::new(ExchangeKind::Topic);
-                    self.declare_exchange(&exchange, properties).await.map_err(broker_error)?;
-                }
-                exchange => drop(exchange?),
-            }
-            queues.set_bindings(&exchange, &found.queue().name, &routing_keys).await.map_err(broker_error)
-        })
     }
 }

@@ -1,11 +1,11 @@
 //! `RedriveQueue`: moves dead letters back to the queues that they came from.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::join_all;
 use highwater_broker::BrokerError;
+use highwater_gateway::admin::{AdminCall, Call, Reply, Scope};
 use highwater_gateway::convert::record_format::structured;
 use highwater_gateway::to;
 use highwater_proto::v1;
@@ -17,6 +17,7 @@ use tokio_util::task::TaskTracker;
 use super::broker_error;
 use crate::api_messages::{has_upkeep, last_removal, restored};
 use crate::publishing::is_fault_of_message;
+use crate::rights::{OnQueue, queue_of};
 use crate::{ConsumerOptions, Held, Message, QueueSession, QueueTopic};
 
 /// Time after which the call returns, even if there are more messages. Shorter than the timeouts of clients.
@@ -31,69 +32,76 @@ const CAPACITY: u32 = 1000;
 /// Maximum number of messages that are moved at the same time.
 const MOVED_AT_ONCE: usize = 16;
 
-impl QueueSession {
-    /// Moves the dead letters in a queue back, for a few seconds. The response says whether more are left.
-    pub fn redrive<'a>(
-        &'a self,
+/// Moves the dead letters in a queue back, for a few seconds. The response says whether more are left.
+impl AdminCall<QueueSession> for v1::RedriveQueueRequest {
+    type Right = OnQueue<to::Consume>;
 
-        client: Option<SocketAddr>,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<v1::RedriveQueueResponse, BrokerError>> {
-        Box::pin(async move {
-            let queue = self.find(to::Consume, name).await.map_err(broker_error)?.topic();
-            queue.check_removable()?;
-            let mut left = self.engine.count(&queue).await?.waiting;
-            let mut answer = v1::RedriveQueueResponse { moved: 0, kept: 0, is_done: true };
-            if left == 0 {
-                return Ok(answer);
-            }
-            let options = ConsumerOptions {
-                capacity: CAPACITY,
-                shared_places: std::sync::Arc::default(),
-                priority: 0,
-                is_exclusive: false,
-                takes_one: false,
-                // The administrator is no consumer. The messages that cannot be moved must stay.
-                keeps_queue: true,
-                reads_ahead: false,
-            };
-            let mut consumer = self.engine.on_behalf_of("redrive", client).consume(&queue, options).await?;
-            let deadline = Instant::now() + WORK_TIME;
-            // Messages that stay in the queue. They are held until the end, so that they are not delivered again.
-            let mut kept: Vec<Held> = Vec::new();
-            let (settling, mut failure) = (TaskTracker::new(), None);
-            while left > 0 && kept.len() < CAPACITY as usize {
-                if Instant::now() > deadline {
-                    answer.is_done = false;
-                    break;
-                }
-                let Ok(first) = timeout(IDLE_TIME, consumer.next()).await else { break };
-                let mut messages = vec![first?];
-                while messages.len() < MOVED_AT_ONCE
-                    && let Some(next) = consumer.next().now_or_never()
-                {
-                    messages.push(next?);
-                }
-                left = left.saturating_sub(messages.len() as u64);
-                for moved in self.move_all(messages, &settling).await {
-                    match moved {
-                        Ok(None) => answer.moved += 1,
-                        Ok(Some(held)) => kept.push(held),
-                        Err(error) => failure = Some(error),
-                    }
-                }
-                if failure.is_some() {
-                    break;
-                }
-            }
-            answer.kept = kept.len() as u64;
-            // On return, the moved messages have left the queue.
-            settling.close();
-            settling.wait().await;
-            failure.map_or(Ok(answer), Err)
-        })
+    fn scope(&self) -> Scope<'_> {
+        Scope::Named(&self.name)
     }
 
+    fn virtual_host(&self) -> &str {
+        &self.virtual_host
+    }
+
+    async fn run(self, call: &Call<'_, Self::Right, QueueSession>) -> Reply<Self> {
+        let queues = call.service;
+        let queue = queue_of(call).await?.topic();
+        queue.check_removable()?;
+        let mut left = queues.engine.count(&queue).await?.waiting;
+        let mut answer = v1::RedriveQueueResponse { moved: 0, kept: 0, is_done: true };
+        if left == 0 {
+            return Ok(answer);
+        }
+        let options = ConsumerOptions {
+            capacity: CAPACITY,
+            shared_places: std::sync::Arc::default(),
+            priority: 0,
+            is_exclusive: false,
+            takes_one: false,
+            // The administrator is no consumer. The messages that cannot be moved must stay.
+            keeps_queue: true,
+            reads_ahead: false,
+        };
+        let mut consumer =
+            queues.engine.on_behalf_of("redrive", call.context.client).consume(&queue, options).await?;
+        let deadline = Instant::now() + WORK_TIME;
+        // Messages that stay in the queue. They are held until the end, so that they are not delivered again.
+        let mut kept: Vec<Held> = Vec::new();
+        let (settling, mut failure) = (TaskTracker::new(), None);
+        while left > 0 && kept.len() < CAPACITY as usize {
+            if Instant::now() > deadline {
+                answer.is_done = false;
+                break;
+            }
+            let Ok(first) = timeout(IDLE_TIME, consumer.next()).await else { break };
+            let mut messages = vec![first?];
+            while messages.len() < MOVED_AT_ONCE
+                && let Some(next) = consumer.next().now_or_never()
+            {
+                messages.push(next?);
+            }
+            left = left.saturating_sub(messages.len() as u64);
+            for moved in queues.move_all(messages, &settling).await {
+                match moved {
+                    Ok(None) => answer.moved += 1,
+                    Ok(Some(held)) => kept.push(held),
+                    Err(error) => failure = Some(error),
+                }
+            }
+            if failure.is_some() {
+                break;
+            }
+        }
+        answer.kept = kept.len() as u64;
+        // On return, the moved messages have left the queue.
+        settling.close();
+        settling.wait().await;
+        failure.map_or(Ok(answer), Err)
+    }
+}
+
+impl QueueSession {
     /// Moves dead letters back, and finishes them even if the client goes away, because they would then be in both queues.
     /// Returns those that have to stay.
     async fn move_all(

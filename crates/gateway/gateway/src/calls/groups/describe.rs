@@ -9,35 +9,48 @@ use highwater_proto::v1;
 use highwater_types::{Gather as _, PartitionId};
 
 use super::{GroupCall, convert, lag};
-use crate::Session;
-use crate::calls::authorize::Authorize as _;
+use crate::admin::{AdminCall, Call, Reply, Scope};
 use crate::forward::Origin;
 use crate::leader_calls::Effect;
+use crate::{Grant, Session, to};
 
-impl Session {
-    /// Describes a group, without the topics that the sender may not see.
-    pub fn describe_group(
-        &self,
-        request: v1::DescribeGroupRequest,
-    ) -> BoxFuture<'_, Result<v1::DescribeGroupResponse, BrokerError>> {
+impl AdminCall for v1::DescribeGroupRequest {
+    type Right = to::DescribeGroup;
+
+    fn scope(&self) -> Scope<'_> {
+        Scope::Named(&self.group)
+    }
+
+    async fn run(self, call: &Call<'_, Self::Right>) -> Reply<Self> {
+        let session = call.session;
+        let mut described = call.describe_at_coordinator().await?;
+        if self.include_lag && session.origin == Origin::Client {
+            let bounds = session.bounds(&described.partitions).await;
+            described.partitions.iter_mut().for_each(|partition| lag::add_lag(partition, &bounds));
+        }
+        Ok(described)
+    }
+}
+
+impl Grant<'_, to::DescribeGroup> {
+    /// Describes the group, without its lag, and without the topics that the sender may not see.
+    pub fn describe_at_coordinator(&self) -> BoxFuture<'_, Result<v1::DescribeGroupResponse, BrokerError>> {
         Box::pin(async move {
-            request.authorize(self)?;
-            let group = &convert::group(&request.group)?;
-            let with_lag = request.include_lag && self.origin == Origin::Client;
+            let session = self.session();
+            let group = &convert::group(self.name())?;
+            let request = v1::DescribeGroupRequest { group: self.name().to_owned(), include_lag: false };
             let here = || async move {
-                Ok(self.with_stalls(self.render(&self.broker.groups().describe(group.clone()).await?)))
+                Ok(session.with_stalls(session.render(&session.broker.groups().describe(group.clone()).await?)))
             };
             let (mut described, _) =
-                self.coordinate(GroupCall::new(group, Effect::Read, &request), here).await?;
-            self.remove_hidden_topics(&mut described);
-            if with_lag {
-                let bounds = self.bounds(&described.partitions).await;
-                described.partitions.iter_mut().for_each(|partition| lag::add_lag(partition, &bounds));
-            }
+                session.coordinate(GroupCall::new(group, Effect::Read, &request), here).await?;
+            session.remove_hidden_topics(&mut described);
             Ok(described)
         })
     }
+}
 
+impl Session {
     fn with_stalls(&self, mut described: v1::DescribeGroupResponse) -> v1::DescribeGroupResponse {
         let stalls = self.stalls.lock();
         for partition in &mut described.partitions {

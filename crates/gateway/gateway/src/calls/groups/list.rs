@@ -2,35 +2,38 @@
 
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::join_all;
 use highwater_broker::{BrokerError, GroupRange, LeaderHint};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, NamePart, limits};
 
 use super::convert;
 use crate::Session;
+use crate::admin::{AdminCall, AnyUser, Call, Reply};
 use crate::convert::broker_error::detail;
 use crate::convert::bytes_or;
 use crate::forward::Origin;
 use crate::leader_calls::Effect;
 
-impl Session {
-    /// Returns a page of groups. Clients get the groups of the whole cluster. Other nodes get only the groups
-    /// coordinated by this node.
-    pub fn list_groups(&self, request: v1::ListGroupsRequest) -> BoxFuture<'_, v1::ListGroupsResponse> {
-        Box::pin(async move {
-            let limit =
-                bytes_or(request.page_size, limits::GROUPS_PER_PAGE_MAX).min(limits::GROUPS_PER_PAGE_MAX);
-            let mut patience = self.patience();
-            loop {
-                let page = self.list_once(&request, limit).await;
-                if page.errors.is_empty() || !self.broker.groups().can_elect_all() || !patience.pause().await {
-                    return page;
-                }
-            }
-        })
-    }
+/// Returns a page of groups. Clients get the groups of the whole cluster. Other nodes get only the groups
+/// coordinated by this node.
+impl AdminCall for v1::ListGroupsRequest {
+    type Right = AnyUser;
 
+    async fn run(self, call: &Call<'_, Self::Right>) -> Reply<Self> {
+        let session = call.session;
+        let limit = bytes_or(self.page_size, limits::GROUPS_PER_PAGE_MAX).min(limits::GROUPS_PER_PAGE_MAX);
+        let mut patience = session.patience();
+        loop {
+            let page = session.list_once(&self, limit).await;
+            if page.errors.is_empty() || !session.broker.groups().can_elect_all() || !patience.pause().await {
+                return Ok(page);
+            }
+        }
+    }
+}
+
+impl Session {
     async fn list_once(&self, request: &v1::ListGroupsRequest, limit: usize) -> v1::ListGroupsResponse {
         let mut here = self.list_local(request, limit).await;
         let mut errors = std::mem::take(&mut here.errors);

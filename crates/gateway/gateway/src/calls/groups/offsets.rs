@@ -12,12 +12,74 @@ use highwater_proto::v1;
 use highwater_types::{ErrorCode, Gather as _, Offset};
 
 use super::{GroupCall, convert};
-use crate::Session;
+use crate::admin::{AdminCall, Call, Reply, Scope};
 use crate::calls::authorize::Authorize as _;
 use crate::convert::broker_error::detail;
 use crate::convert::{check_partition_count, offset, partition_ref, producer, read_epoch, write_epoch};
 use crate::forward::Origin;
 use crate::leader_calls::Effect;
+use crate::{Session, to};
+
+/// Resets the offsets of a group. Rejects offsets above the partition's high watermark: with such an
+/// offset, the group would silently skip all new records until the log reaches it.
+impl AdminCall for v1::ResetOffsetsRequest {
+    type Right = to::SetOffsets;
+
+    fn scope(&self) -> Scope<'_> {
+        Scope::Named(&self.group)
+    }
+
+    async fn run(mut self, call: &Call<'_, Self::Right>) -> Reply<Self> {
+        let session = call.session;
+        self.offsets
+            .iter()
+            .try_for_each(|reset| session.require_topic(to::Consume, &reset.topic, &reset.topic_id))?;
+        let group = convert::group(&self.group)?;
+        check_partition_count(self.offsets.len())?;
+        let asked = std::mem::take(&mut self.offsets);
+        let resets = read_resets(asked.clone())?;
+        let refusals = match session.origin {
+            Origin::Client | Origin::ThisNode => session.beyond_the_end(&resets).await,
+            // The forwarding node has already checked the offsets.
+            Origin::Node => BTreeMap::new(),
+        };
+        let is_left = |place: &usize| !refusals.contains_key(place);
+        self.offsets = (0..asked.len()).filter(is_left).map(|place| asked[place].clone()).collect();
+        let mut set = match self.offsets.is_empty() {
+            true => Vec::new(),
+            false => session.set_offsets(group, self).await?.results,
+        }
+        .into_iter();
+        let results = asked.into_iter().enumerate().filter_map(|(place, reset)| match refusals.get(&place) {
+            Some(error) => {
+                let (topic, partition, error) = (reset.topic, reset.partition, Some(detail(error.clone())));
+                Some(v1::GroupOffsetResult { topic, partition, error })
+            }
+            None => set.next(),
+        });
+        Ok(v1::ResetOffsetsResponse { results: results.collect() })
+    }
+}
+
+/// Deletes committed offsets.
+impl AdminCall for v1::DeleteOffsetsRequest {
+    type Right = to::DeleteOffsets;
+
+    fn scope(&self) -> Scope<'_> {
+        Scope::Named(&self.group)
+    }
+
+    async fn run(self, call: &Call<'_, Self::Right>) -> Reply<Self> {
+        let session = call.session;
+        self.topics
+            .iter()
+            .try_for_each(|named| session.require_topic(to::Consume, &named.topic, &named.topic_id))?;
+        let group = convert::group(&self.group)?;
+        let here = || session.delete_offsets_here(group.clone(), self.clone());
+        // A group goes with its last offset, and a second call would not find it.
+        Ok(session.coordinate(GroupCall::new(&group, Effect::Once, &self), here).await?.0)
+    }
+}
 
 impl Session {
     /// Commits offsets.
@@ -103,43 +165,6 @@ impl Session {
         Ok(v1::FetchOffsetsResponse { offsets })
     }
 
-    /// Resets the offsets of a group. Rejects offsets above the partition's high watermark: with such an
-    /// offset, the group would silently skip all new records until the log reaches it.
-    pub fn reset_offsets(
-        &self,
-        mut request: v1::ResetOffsetsRequest,
-    ) -> BoxFuture<'_, Result<v1::ResetOffsetsResponse, BrokerError>> {
-        Box::pin(async move {
-            request.authorize(self)?;
-            let group = convert::group(&request.group)?;
-            check_partition_count(request.offsets.len())?;
-            let asked = std::mem::take(&mut request.offsets);
-            let resets = read_resets(asked.clone())?;
-            let refusals = match self.origin {
-                Origin::Client | Origin::ThisNode => self.beyond_the_end(&resets).await,
-                // The forwarding node has already checked the offsets.
-                Origin::Node => BTreeMap::new(),
-            };
-            let is_left = |place: &usize| !refusals.contains_key(place);
-            request.offsets = (0..asked.len()).filter(is_left).map(|place| asked[place].clone()).collect();
-            let mut set = match request.offsets.is_empty() {
-                true => Vec::new(),
-                false => self.set_offsets(group, request).await?.results,
-            }
-            .into_iter();
-            let results =
-                asked.into_iter().enumerate().filter_map(|(place, reset)| match refusals.get(&place) {
-                    Some(error) => {
-                        let (topic, partition, error) =
-                            (reset.topic, reset.partition, Some(detail(error.clone())));
-                        Some(v1::GroupOffsetResult { topic, partition, error })
-                    }
-                    None => set.next(),
-                });
-            Ok(v1::ResetOffsetsResponse { results: results.collect() })
-        })
-    }
-
     async fn set_offsets(
         &self,
         group: GroupName,
@@ -182,20 +207,6 @@ impl Session {
             places.into_iter().zip(ends).filter_map(refused).collect::<Vec<_>>()
         });
         join_all(asked).await.into_iter().flatten().gather()
-    }
-
-    /// Deletes committed offsets.
-    pub fn delete_offsets(
-        &self,
-        request: v1::DeleteOffsetsRequest,
-    ) -> BoxFuture<'_, Result<v1::DeleteOffsetsResponse, BrokerError>> {
-        Box::pin(async move {
-            request.authorize(self)?;
-            let group = convert::group(&request.group)?;
-            let here = || self.delete_offsets_here(group.clone(), request.clone());
-            // A group goes with its last offset, and a second call would not find it.
-            Ok(self.coordinate(GroupCall::new(&group, Effect::Once, &request), here).await?.0)
-        })
     }
 
     fn delete_offsets_here(

@@ -4,13 +4,15 @@ use std::iter::successors;
 
 use highwater_broker::BrokerError;
 use highwater_gateway::access::Rights;
+use highwater_gateway::admin::{AdminCall, AnyUser, Call, Reply};
 use highwater_gateway::compute::Effort;
 use highwater_gateway::to;
 use highwater_proto::v1;
 use highwater_schemas::{SchemaId, SchemaRef};
 use highwater_types::NamePart;
 
-use super::{Answer, RegistrySession, SCANNERS, convert};
+use super::{SCANNERS, convert};
+use crate::Registry;
 use crate::catalog::{Among, Catalog, Status, Version};
 use crate::rights::{may_read, require_schema};
 use crate::settings::Named as _;
@@ -24,26 +26,29 @@ struct Page<T> {
     has_more: bool,
 }
 
-impl RegistrySession {
-    /// Takes time by the number of subjects, not of their versions.
-    pub fn list_subjects(self, request: v1::ListSubjectsRequest) -> Answer<v1::ListSubjectsResponse> {
-        Box::pin(async move {
-            let catalog = self.registry.current().await?;
-            let page = SCANNERS.run(Effort::Long, move || subjects(&self.rights, &catalog, &request)).await;
-            Ok(v1::ListSubjectsResponse { subjects: page.items, has_more: page.has_more })
-        })
-    }
+/// Takes time by the number of subjects, not of their versions.
+impl AdminCall<Registry> for v1::ListSubjectsRequest {
+    type Right = AnyUser;
 
-    /// Fails if the request names a subject or a schema that the sender may not read.
-    pub fn list_schema_versions(
-        self,
-        request: v1::ListSchemaVersionsRequest,
-    ) -> Answer<v1::ListSchemaVersionsResponse> {
-        Box::pin(async move {
-            let catalog = self.registry.current().await?;
-            let page = SCANNERS.run(Effort::Long, move || versions(&self.rights, &catalog, &request)).await?;
-            Ok(v1::ListSchemaVersionsResponse { versions: page.items, has_more: page.has_more })
-        })
+    async fn run(self, call: &Call<'_, Self::Right, Registry>) -> Reply<Self> {
+        let registry = call.service;
+        let rights = call.session.rights().clone();
+        let catalog = registry.current().await?;
+        let page = SCANNERS.run(Effort::Long, move || subjects(&rights, &catalog, &self)).await;
+        Ok(v1::ListSubjectsResponse { subjects: page.items, has_more: page.has_more })
+    }
+}
+
+/// Fails if the request names a subject or a schema that the sender may not read.
+impl AdminCall<Registry> for v1::ListSchemaVersionsRequest {
+    type Right = AnyUser;
+
+    async fn run(self, call: &Call<'_, Self::Right, Registry>) -> Reply<Self> {
+        let registry = call.service;
+        let rights = call.session.rights().clone();
+        let catalog = registry.current().await?;
+        let page = SCANNERS.run(Effort::Long, move || versions(&rights, &catalog, &self)).await?;
+        Ok(v1::ListSchemaVersionsResponse { versions: page.items, has_more: page.has_more })
     }
 }
 
