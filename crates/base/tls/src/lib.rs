@@ -23,7 +23,6 @@ mod node_dial;
 mod pem_source;
 mod secret_file;
 mod server_stream;
-mod sniffed;
 mod subject;
 mod web_trust;
 
@@ -37,6 +36,5 @@ pub use node_dial::NodeConnection;
 pub use pem_source::PemSource;
 pub use secret_file::{ExposedSecret, check_secret_file, contains_private_key};
 pub use server_stream::{PeerOwner, PlainClients, ServerStream};
-pub use sniffed::Sniffed;
 pub use subject::Subject;
 pub use web_trust::WebTrust;

@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use highwater_types::TimestampMs;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncBufRead as _, AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -20,7 +20,6 @@ use tokio_rustls::{Accept, TlsAcceptor};
 
 use crate::certificate_owner::{CertificateOwner, issued_at, parse, user_subject};
 use crate::node::Application;
-use crate::sniffed::Sniffed;
 use crate::subject::Subject;
 
 /// First byte of a TLS handshake. None of the other protocols that nodes serve begins with it.
@@ -98,11 +97,12 @@ impl PeerOwner {
 }
 
 enum State<IO> {
-    /// Waiting for the first byte, which shows whether the client uses TLS.
-    Opening(IO),
-    Handshaking(Box<Accept<Sniffed<IO>>>),
-    Encrypted(Box<TlsStream<Sniffed<IO>>>),
-    Plain(Sniffed<IO>),
+    /// Waiting for the first byte, which shows whether the client uses TLS. The buffer holds only that byte, so
+    /// later reads bypass it.
+    Opening(BufReader<IO>),
+    Handshaking(Box<Accept<BufReader<IO>>>),
+    Encrypted(Box<TlsStream<BufReader<IO>>>),
+    Plain(BufReader<IO>),
     /// The handshake failed.
     Failed,
 }
@@ -162,7 +162,7 @@ impl<IO: AsyncRead + AsyncWrite + Unpin> ServerStream<IO> {
         };
         let deadline = Box::pin(sleep(HANDSHAKE_DEADLINE));
         let handshake = Handshake { config, plain, plain_connections, deadline, waiting: Vec::new() };
-        let (state, owner) = (State::Opening(io), PeerOwner::default());
+        let (state, owner) = (State::Opening(BufReader::with_capacity(1, io)), PeerOwner::default());
         Self { state, handshake: Some(handshake), owner, address, _plain: None }
     }
 
@@ -187,9 +187,8 @@ impl<IO: AsyncRead + AsyncWrite + Unpin> ServerStream<IO> {
     /// Returns the underlying byte stream, unless a handshake is in progress or has failed.
     pub fn io_mut(&mut self) -> Option<&mut IO> {
         match &mut self.state {
-            State::Opening(io) => Some(io),
-            State::Encrypted(stream) => Some(&mut stream.get_mut().0.io),
-            State::Plain(stream) => Some(&mut stream.io),
+            State::Opening(io) | State::Plain(io) => Some(io.get_mut()),
+            State::Encrypted(stream) => Some(stream.get_mut().0.get_mut()),
             State::Handshaking(_) | State::Failed => None,
         }
     }
@@ -197,7 +196,7 @@ impl<IO: AsyncRead + AsyncWrite + Unpin> ServerStream<IO> {
     /// Returns the underlying byte stream if the client does not use TLS.
     pub fn plain_io(&self) -> Option<&IO> {
         match &self.state {
-            State::Plain(stream) => Some(&stream.io),
+            State::Plain(stream) => Some(stream.get_ref()),
             _ => None,
         }
     }
@@ -234,7 +233,7 @@ impl<IO: AsyncRead + AsyncWrite + Unpin> ServerStream<IO> {
         }
         if let Some(Handshake { waiting, plain_connections, .. }) = self.handshake.take() {
             // A probe of the port, which sends nothing, is no client without TLS.
-            let is_plain = matches!(self.state, State::Plain(Sniffed { first: Some(_), .. }));
+            let is_plain = matches!(&self.state, State::Plain(io) if !io.buffer().is_empty());
             self._plain = plain_connections.filter(|_| is_plain).map(PlainConnection::new);
             waiting.into_iter().for_each(Waker::wake);
         }
@@ -250,12 +249,8 @@ fn poll_state<IO: AsyncRead + AsyncWrite + Unpin>(
     context: &mut Context<'_>,
 ) -> Poll<io::Result<()>> {
     if let State::Opening(io) = state {
-        let mut byte = [0; 1];
-        let mut buffer = ReadBuf::new(&mut byte);
-        ready!(Pin::new(io).poll_read(context, &mut buffer))?;
-        let first = buffer.filled().first().copied();
+        let first = ready!(Pin::new(io).poll_fill_buf(context))?.first().copied();
         let State::Opening(io) = std::mem::replace(state, State::Failed) else { unreachable!("checked above") };
-        let io = Sniffed { first, io };
         *state = match first {
             Some(TLS_HANDSHAKE) => {
                 let acceptor = TlsAcceptor::from(Arc::clone(&handshake.config));

@@ -19,8 +19,8 @@ use std::time::Duration;
 
 use highwater_gateway::access::logins::Logins;
 use highwater_system::io_pace::{IoPace, first_bytes};
-use highwater_tls::{Application, PeerOwner, ServerStream, Sniffed};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use highwater_tls::{Application, PeerOwner, ServerStream};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
@@ -110,34 +110,34 @@ impl<IO: ClientStream> ClientStream for ServerStream<IO> {
     }
 }
 
-/// A connection whose first byte has been read already.
-impl<IO: ClientStream> ClientStream for Sniffed<IO> {
+/// A connection whose first byte may have been looked at.
+impl<IO: ClientStream> ClientStream for BufReader<IO> {
     fn peer(&self) -> Option<SocketAddr> {
-        self.io.peer()
+        self.get_ref().peer()
     }
 
     fn owner(&self) -> PeerOwner {
-        self.io.owner()
+        self.get_ref().owner()
     }
 
     fn poll_open(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.io.poll_open(context)
+        self.get_mut().poll_open(context)
     }
 
     fn protocol(&self) -> Option<Application> {
-        self.io.protocol()
+        self.get_ref().protocol()
     }
 
     fn plain_socket(&self) -> Option<&TcpStream> {
-        self.io.plain_socket()
+        self.get_ref().plain_socket()
     }
 
     fn tcp_socket(&mut self) -> Option<&TcpStream> {
-        self.io.tcp_socket()
+        self.get_mut().tcp_socket()
     }
 
     fn move_to_this_runtime(&mut self) -> io::Result<()> {
-        self.io.move_to_this_runtime()
+        self.get_mut().move_to_this_runtime()
     }
 }
 

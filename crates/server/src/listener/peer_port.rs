@@ -23,9 +23,9 @@ use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use highwater_listener::connection::ClientStream;
 use highwater_peer::CertifiedStream;
-use highwater_tls::{Application, CertificateOwner, Sniffed};
+use highwater_tls::{Application, CertificateOwner};
 use highwater_types::limits;
-use tokio::io::AsyncReadExt as _;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::runtime;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
@@ -45,7 +45,7 @@ const HTTP2_FIRST_BYTE: u8 = b'P';
 const ARRIVALS_MAX: usize = limits::FORWARD_CONNECTIONS_MAX;
 
 /// A Raft connection from another node.
-pub(crate) type NodeStream = CertifiedStream<Sniffed<Box<dyn ClientStream>>>;
+pub(crate) type NodeStream = CertifiedStream<BufReader<Box<dyn ClientStream>>>;
 
 /// The connections that other nodes open.
 pub(crate) struct PeerPort {
@@ -80,12 +80,12 @@ impl PeerPort {
 }
 
 fn replicating(arrivals: mpsc::Receiver<NodeStream>) -> BoxStream<'static, io::Result<NodeStream>> {
-    let moved = |mut stream: NodeStream| stream.io.io.move_to_this_runtime().map(|()| stream);
+    let moved = |mut stream: NodeStream| stream.io.move_to_this_runtime().map(|()| stream);
     ReceiverStream::new(arrivals).map(moved).boxed()
 }
 
-fn calling(address: SocketAddr, arrivals: mpsc::Receiver<Sniffed<Box<dyn ClientStream>>>) -> Listener {
-    let moved = |mut stream: Sniffed<Box<dyn ClientStream>>| stream.move_to_this_runtime().map(|()| stream);
+fn calling(address: SocketAddr, arrivals: mpsc::Receiver<BufReader<Box<dyn ClientStream>>>) -> Listener {
+    let moved = |mut stream: BufReader<Box<dyn ClientStream>>| stream.move_to_this_runtime().map(|()| stream);
     Listener::new(address, ReceiverStream::new(arrivals).map(moved))
 }
 
@@ -132,7 +132,7 @@ fn make_room(by_age: &mut VecDeque<AbortHandle>) {
 struct ProtocolDispatcher {
     members: Arc<Members>,
     replication: mpsc::Sender<NodeStream>,
-    calls: mpsc::Sender<Sniffed<Box<dyn ClientStream>>>,
+    calls: mpsc::Sender<BufReader<Box<dyn ClientStream>>>,
 }
 
 impl ProtocolDispatcher {
@@ -159,15 +159,16 @@ impl ProtocolDispatcher {
             Some(node) => !self.members.may_include(node, issued_at).await,
             None => false,
         };
-        let (is_call, first) = match io.protocol() {
-            Some(protocol) => (protocol == Application::Grpc, None),
-            None => match timeout(FIRST_BYTE_DEADLINE, io.read_u8()).await {
-                Ok(Ok(first)) => (first == HTTP2_FIRST_BYTE, Some(first)),
+        // The buffer holds only the first byte, so later reads bypass it.
+        let mut io = BufReader::with_capacity(1, io);
+        let is_call = match io.protocol() {
+            Some(protocol) => protocol == Application::Grpc,
+            None => match timeout(FIRST_BYTE_DEADLINE, io.fill_buf()).await {
+                Ok(Ok([first])) => *first == HTTP2_FIRST_BYTE,
                 _ => return,
             },
         };
         let client = io.peer();
-        let io = Sniffed { first, io };
         let is_passed_on = match (is_call, is_outsider) {
             (true, true) => {
                 tracing::warn!(

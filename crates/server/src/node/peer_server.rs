@@ -42,7 +42,7 @@ impl PeerServer {
         let (end, ended) = oneshot::channel();
         let appends = own_thread.then(|| AppendRuntime::<NodeStream> {
             handle: runtime::Handle::current(),
-            adopt: |stream| stream.io.io.move_to_this_runtime(),
+            adopt: |stream| stream.io.move_to_this_runtime(),
         });
         let work = async move {
             let serving = serve(incoming, host, options, appends, stopping.clone());
