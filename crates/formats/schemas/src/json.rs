@@ -21,6 +21,7 @@ pub(crate) use self::text::{
 use self::text::{first_scalar, unquote};
 use crate::error::{RecordError, SchemaError};
 use crate::fault::{Fault, Step, descend, excerpt};
+use crate::json_text;
 use crate::limits::{DEPTH_MAX, JSON_BYTES_MAX};
 
 const ARRAY: u32 = 1 << 31;
@@ -89,8 +90,9 @@ impl<'a> Document<'a> {
     fn index(text: Cow<'a, str>) -> Result<Self, Fault> {
         let mut tokens = Vec::with_capacity(text.len().div_ceil(2));
         let mut open = [0; DEPTH_MAX];
-        let (mut depth, mut offset) = (0, 0);
-        while let Some(&byte) = text.as_bytes().get(offset) {
+        let mut depth = 0;
+        for (offset, token) in json_text::tokens(text.as_bytes()) {
+            let byte = token[0];
             match byte {
                 b'[' | b'{' => {
                     depth = descend(depth)?;
@@ -101,14 +103,9 @@ impl<'a> Document<'a> {
                     depth -= 1;
                     tokens[open[depth]] |= tokens.len() as u32;
                 }
-                b',' | b':' | ..=b' ' => {}
-                _ => {
-                    tokens.push(offset as u32);
-                    offset += first_scalar(&text[offset..]).len();
-                    continue;
-                }
+                b',' | b':' => {}
+                _ => tokens.push(offset as u32),
             }
-            offset += 1;
         }
         Ok(Self { text, tokens })
     }

@@ -10,6 +10,7 @@ mod fault;
 mod frame;
 mod json;
 mod json_schema;
+pub mod json_text;
 pub mod limits;
 mod meaning;
 mod moment;

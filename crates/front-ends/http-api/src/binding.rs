@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_gateway::http_routes;
+use highwater_schemas::json_text::count_values;
 use highwater_types::ErrorCode;
 use highwater_types::text_file;
 use http::{Method, Uri};
@@ -15,7 +16,6 @@ use serde::de::DeserializeSeed;
 use serde_json::json;
 
 use crate::failure::Failure;
-use crate::json_text::count_values;
 use crate::repeated_names::DistinctNames;
 use crate::routes::{self, Input, Route};
 

@@ -19,7 +19,6 @@ mod console;
 mod content;
 mod failure;
 mod groups;
-mod json_text;
 mod large_request;
 mod login;
 mod openapi;

@@ -5,10 +5,10 @@
 
 use bytes::Bytes;
 use highwater_proto::v1;
+use highwater_schemas::json_text::{count_values, punctuation};
 
 use crate::binding::parse_json;
 use crate::failure::Failure;
-use crate::json_text::{count_values, punctuation};
 use crate::schema;
 
 /// Fewer records take little memory in any form.

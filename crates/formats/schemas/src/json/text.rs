@@ -1,10 +1,10 @@
 //! Reads and writes the text of well-formed JSON.
 
 use std::borrow::Cow;
-use std::iter;
 
 use super::{Json, Kind, Number, check_syntax};
 use crate::fault::Fault;
+use crate::json_text::{escape, token_len, tokens};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KeyOrder {
@@ -88,16 +88,11 @@ impl<'a> Json<'a> {
 }
 
 /// Returns JSON of any depth as one line, and changes nothing else.
-pub(crate) fn without_whitespace(mut text: &str) -> Result<String, Fault> {
+pub(crate) fn without_whitespace(text: &str) -> Result<String, Fault> {
     check_syntax(text)?;
     let mut out = String::with_capacity(text.len());
-    while let Some(stop) = text.bytes().position(|byte| byte == b'"' || byte <= b' ') {
-        let string = if text[stop..].starts_with('"') { first_scalar(&text[stop..]) } else { "" };
-        let (kept, rest) = text.split_at(stop + string.len());
-        out.push_str(kept);
-        text = rest.trim_ascii_start();
-    }
-    Ok(out + text)
+    out.extend(tokens(text.as_bytes()).map(|(start, token)| &text[start..start + token.len()]));
+    Ok(out)
 }
 
 /// Appends a comma, unless a container has just been opened.
@@ -138,18 +133,7 @@ pub(crate) fn push_escaped(out: &mut String, character: char) {
 
 /// Returns the scalar with which a text starts.
 pub(super) fn first_scalar(text: &str) -> &str {
-    let bytes = text.as_bytes();
-    let mut end = 1;
-    if bytes[0] == b'"' {
-        while bytes[end] != b'"' {
-            end += if bytes[end] == b'\\' { 2 } else { 1 };
-        }
-        return &text[..=end];
-    }
-    while end < bytes.len() && !matches!(bytes[end], b',' | b']' | b'}' | ..=b' ') {
-        end += 1;
-    }
-    &text[..end]
+    &text[..token_len(text.as_bytes())]
 }
 
 /// Half a surrogate pair, which JavaScript writes for a truncated emoji, becomes U+FFFD.
@@ -159,26 +143,12 @@ pub(super) fn unquote(literal: &str) -> Cow<'_, str> {
         return rest.into();
     }
     let mut text = String::with_capacity(rest.len());
-    while let Some(escape) = rest.find('\\') {
-        text.push_str(&rest[..escape]);
-        rest = &rest[escape..];
-        let units = iter::from_fn(|| take_escape(&mut rest));
-        text.extend(char::decode_utf16(units).map(|decoded| decoded.unwrap_or(char::REPLACEMENT_CHARACTER)));
+    while let Some(backslash) = rest.find('\\') {
+        text.push_str(&rest[..backslash]);
+        let half_a_pair = (char::REPLACEMENT_CHARACTER, r"\ud83e".len());
+        let (character, length) = escape(&rest.as_bytes()[backslash..]).unwrap_or(half_a_pair);
+        text.push(character);
+        rest = &rest[backslash + length..];
     }
     (text + rest).into()
-}
-
-fn take_escape(text: &mut &str) -> Option<u16> {
-    let letter = text.strip_prefix('\\')?.as_bytes()[0];
-    let (escape, rest) = text.split_at(if letter == b'u' { 6 } else { 2 });
-    *text = rest;
-    Some(match letter {
-        b'u' => u16::from_str_radix(&escape[2..], 16).ok()?,
-        b'b' => 0x08,
-        b't' => 0x09,
-        b'n' => 0x0a,
-        b'f' => 0x0c,
-        b'r' => 0x0d,
-        _ => letter.into(),
-    })
 }

@@ -4,10 +4,10 @@
 use std::cmp::Ordering;
 
 use highwater_schemas::Schema;
+use highwater_schemas::json_text::{items, members};
 use serde::de::IgnoredAny;
 
 use super::operand::{Operand, tree, unquoted};
-use crate::json_text::{items, members};
 
 /// Each is a pass over the value.
 const CONDITIONS_MAX: usize = 16;

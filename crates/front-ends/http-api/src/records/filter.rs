@@ -6,6 +6,7 @@ use bytes::Bytes;
 use highwater_gateway::compute::{ComputeThreads, Effort};
 use highwater_proto::v1;
 use highwater_schemas::Part;
+use highwater_schemas::json_text::{unescaped, without_spaces};
 use highwater_types::moment::Moment;
 use regex::bytes::{Regex, RegexBuilder};
 
@@ -13,7 +14,6 @@ use super::decoder::{Decoded, Source};
 use super::field::{Content, Fields};
 use super::operand::unquoted;
 use crate::failure::Failure;
-use crate::json_text::{unescaped, without_spaces};
 
 /// Searches take turns on this many threads, so that they leave the cores to producers and consumers.
 pub(crate) const SEARCH_THREADS_MAX: usize = 2;

@@ -2,10 +2,9 @@
 
 use std::cmp::Ordering;
 
+use highwater_schemas::json_text::count_values;
 use highwater_types::moment::Moment;
 use serde_json::Value;
-
-use crate::json_text::count_values;
 
 pub(super) struct Operand {
     /// The ways to read it: as it stands, and without its spaces, quotes and the second `=`.

@@ -5,40 +5,53 @@ use std::borrow::Cow;
 
 use serde_json::Deserializer;
 
+/// Returns the brackets, commas, colons and scalars of a text, each with its position.
+pub fn tokens(json: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
+    let mut end = 0;
+    std::iter::from_fn(move || {
+        let start = json.len() - json[end..].trim_ascii_start().len();
+        end = start + token_len(&json[start..]);
+        (start < end).then(|| (start, &json[start..end]))
+    })
+}
+
+/// Returns the length of the token with which a text starts.
+pub(crate) fn token_len(json: &[u8]) -> usize {
+    let is_punctuation = |byte: &u8| matches!(byte, b',' | b':' | b'[' | b'{' | b']' | b'}');
+    match json.first() {
+        Some(b'"') => {
+            let mut last = 1;
+            while let Some(byte) = json.get(last).filter(|byte| **byte != b'"') {
+                last += if *byte == b'\\' { 2 } else { 1 };
+            }
+            json.len().min(last + 1)
+        }
+        Some(byte) if is_punctuation(byte) => 1,
+        _ => {
+            let is_end = |byte: &u8| is_punctuation(byte) || byte.is_ascii_whitespace() || *byte == b'"';
+            json.iter().position(is_end).unwrap_or(json.len())
+        }
+    }
+}
+
 /// Each nested value follows a comma or an opening bracket.
-pub(crate) fn count_values(json: &[u8]) -> usize {
+pub fn count_values(json: &[u8]) -> usize {
     punctuation(json).filter(|(_, byte)| matches!(byte, b',' | b'[' | b'{')).count()
 }
 
 /// Returns the commas and brackets that are not in a string, with their positions.
-pub(crate) fn punctuation(json: &[u8]) -> impl Iterator<Item = (usize, u8)> {
-    let mut is_in_string = false;
-    let mut is_escaped = false;
-    json.iter().copied().enumerate().filter(move |&(_, byte)| {
-        match byte {
-            _ if is_escaped => is_escaped = false,
-            b'\\' => is_escaped = true,
-            b'"' => is_in_string = !is_in_string,
-            b',' | b'[' | b'{' | b']' | b'}' => return !is_in_string,
-            _ => {}
-        }
-        false
-    })
+pub fn punctuation(json: &[u8]) -> impl Iterator<Item = (usize, u8)> {
+    let starts = tokens(json).map(|(position, token)| (position, token[0]));
+    starts.filter(|(_, byte)| matches!(byte, b',' | b'[' | b'{' | b']' | b'}'))
 }
 
 /// Leaves out the whitespace that is not in a string.
-pub(crate) fn without_spaces(json: &[u8]) -> impl Iterator<Item = u8> {
-    let mut is_in_string = false;
-    let mut is_escaped = false;
-    json.iter().copied().filter(move |&byte| {
-        is_in_string ^= byte == b'"' && !is_escaped;
-        is_escaped = byte == b'\\' && !is_escaped;
-        is_in_string || !byte.is_ascii_whitespace()
-    })
+pub fn without_spaces(json: &[u8]) -> impl Iterator<Item = u8> {
+    tokens(json).flat_map(|(_, token)| token).copied()
 }
 
 /// Returns the items of an array, or the members of an object. The text must begin with its bracket.
-pub(crate) fn items(json: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub fn items(json: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut depth = 0_usize;
     let mut start = 1;
     let items = punctuation(json).filter_map(move |(position, byte)| {
@@ -51,7 +64,7 @@ pub(crate) fn items(json: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Returns the names and values of an object, also those whose name repeats.
-pub(crate) fn members(json: &[u8]) -> impl Iterator<Item = (String, &[u8])> {
+pub fn members(json: &[u8]) -> impl Iterator<Item = (String, &[u8])> {
     items(json).filter_map(|member| {
         let mut names = Deserializer::from_slice(member).into_iter::<String>();
         let name = names.next()?.ok()?;
@@ -60,7 +73,7 @@ pub(crate) fn members(json: &[u8]) -> impl Iterator<Item = (String, &[u8])> {
 }
 
 /// Replaces the escapes of JSON's strings anywhere in a text. Other backslashes stay.
-pub(crate) fn unescaped(text: &[u8]) -> Cow<'_, [u8]> {
+pub fn unescaped(text: &[u8]) -> Cow<'_, [u8]> {
     if !text.contains(&b'\\') {
         return Cow::Borrowed(text);
     }
@@ -77,7 +90,7 @@ pub(crate) fn unescaped(text: &[u8]) -> Cow<'_, [u8]> {
 }
 
 /// Returns the character for which the start of a text stands, and the length of that escape.
-fn escape(text: &[u8]) -> Option<(char, usize)> {
+pub(crate) fn escape(text: &[u8]) -> Option<(char, usize)> {
     const UNIT_BYTES: usize = r"\u0000".len();
     let unit = |number: usize| {
         let digits = text.get(number * UNIT_BYTES..(number + 1) * UNIT_BYTES)?.strip_prefix(br"\u")?;
