@@ -21,25 +21,7 @@ use crate::ids::{GroupName, MemberId};
 
 /// Latest format version for records and snapshots. This build reads all versions from 1 up to this one. The
 /// version is incremented for each new record type.
-///
-/// Data is written in the lowest version that supports its records. The output therefore stays identical to
-/// that of older builds until the cluster's feature level allows the new record types.
 const FORMAT_VERSION: u32 = 6;
-
-/// Returns the lowest format version that supports all these records.
-fn version_of(records: &[wire::Record]) -> u32 {
-    let version = |record: &wire::Record| match &record.change {
-        Some(wire::Change::Member(member)) if member.uses_transactions => 6,
-        Some(wire::Change::Member(member)) if member.session_timeout_ms.is_some() => 5,
-        Some(wire::Change::Ledger(_) | wire::Change::SharedTopicForgotten(_)) => 4,
-        Some(wire::Change::Generation(_) | wire::Change::ClassicAssignment(_)) => 3,
-        Some(wire::Change::Group(head)) if head.kind() == wire::Kind::Classic => 3,
-        Some(wire::Change::Member(member)) if member.classic.is_some() || member.topics.is_empty() => 3,
-        Some(wire::Change::TopicBegun(_)) => 2,
-        _ => 1,
-    };
-    records.iter().map(version).max().unwrap_or(1)
-}
 
 /// Decodes messages of one kind, and names that kind in errors.
 #[derive(Clone, Copy)]

@@ -8,7 +8,7 @@ use highwater_storage::{Applied, Applier, Entry, Payload, RestoreError};
 use highwater_transactions::TransactionsState;
 use parking_lot::Mutex;
 
-/// Begins the last chunk of a snapshot with transactions. Older builds reject it, as they should.
+/// Begins the last chunk of a snapshot with transactions.
 const TRANSACTIONS_MAGIC: &[u8] = b"HWTX";
 
 /// State of one shard's consumer groups, reflecting all entries applied on this node so far. Clones share the

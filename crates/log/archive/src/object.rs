@@ -12,7 +12,7 @@ use highwater_storage::history::{Block, BlockIndex, FileRecord};
 use highwater_types::{Offset, Term, TimestampMs};
 
 use crate::pack::locate;
-use crate::trailer::{Body, Format};
+use crate::trailer::Body;
 use crate::{FormatError, trailer, wire};
 
 const MAGIC: &[u8; 8] = b"HWOBJECT";
@@ -157,7 +157,7 @@ impl ObjectWriter {
         let index_bytes = u32::try_from(index.len()).expect("an object has far fewer blocks");
         self.file.index_crc = crc32c::crc32c(&index);
         self.parts.push(index.into());
-        self.parts.push(trailer::encode(wire::encode_file(&self.file), MAGIC, Format::One));
+        self.parts.push(trailer::encode(wire::encode_file(&self.file), MAGIC));
         Some((ObjectRecord { key, file: self.file, index_bytes }, self.parts))
     }
 

@@ -13,7 +13,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use highwater_types::{ClusterId, PointNumber};
 
-use crate::trailer::{self, Body, Format};
+use crate::trailer::{self, Body};
 use crate::{FormatError, Object, ObjectRecord, ObjectWriter, wire};
 
 const MAGIC: &[u8; 8] = b"HWPACK\0\0";
@@ -86,7 +86,7 @@ impl Pack {
 
     /// Returns the pack's key and its bytes.
     pub fn finish(self) -> (String, Vec<Bytes>) {
-        let end = trailer::encode(wire::encode_pack_contents(self.object_sizes), MAGIC, Format::Two);
+        let end = trailer::encode(wire::encode_pack_contents(self.object_sizes), MAGIC);
         (self.key.to_string(), vec![self.bytes.into(), end])
     }
 

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use highwater_types::{Offset, PartitionId, RestorePointId, TopicId};
 
-use crate::trailer::Format;
 use crate::{FormatError, ObjectRecord, PartitionEntry, trailer, wire};
 
 const MAGIC: &[u8; 8] = b"HWPOINT\0";
@@ -121,8 +120,7 @@ impl SavedDraft {
 
 fn seal(description: Vec<u8>, entries: &[PartitionEntry]) -> Bytes {
     assert!(is_ordered(entries), "no build could restore a point whose partitions are out of order");
-    let has_packs = entries.iter().flat_map(PartitionEntry::objects).any(ObjectRecord::is_packed);
-    trailer::encode(description, MAGIC, if has_packs { Format::Two } else { Format::One })
+    trailer::encode(description, MAGIC)
 }
 
 fn check_entries(entries: &[PartitionEntry]) -> Result<(), FormatError> {

@@ -10,17 +10,10 @@
 use bytes::{Buf as _, BufMut as _, Bytes};
 use highwater_records::RecordsError;
 
-const VERSION: u32 = Format::Two as u32;
+/// Version 1 has no packs.
+const VERSION: u32 = 2;
 const LEN: usize = size_of::<u64>() + 2 * size_of::<u32>() + size_of::<[u8; 8]>();
 const _: () = assert!(LEN == 24);
-
-/// Each object has the oldest format that can express it, so that older builds read as much as they can.
-#[derive(Clone, Copy)]
-pub(crate) enum Format {
-    One = 1,
-    /// Adds packs.
-    Two = 2,
-}
 
 /// What an object has before its trailer.
 pub(crate) struct Body {
@@ -50,13 +43,13 @@ pub enum FormatError {
 }
 
 /// Appends the trailer to a protobuf message.
-pub(crate) fn encode(description: Vec<u8>, magic: &[u8; 8], format: Format) -> Bytes {
+pub(crate) fn encode(description: Vec<u8>, magic: &[u8; 8]) -> Bytes {
     let length = description.len();
     let crc = crc32c::crc32c(&description);
     let mut out = description;
     out.put_u64_le(length as u64);
     out.put_u32_le(crc);
-    out.put_u32_le(format as u32);
+    out.put_u32_le(VERSION);
     out.put_slice(magic);
     assert_eq!(out.len(), length + LEN);
     out.into()
@@ -75,7 +68,7 @@ pub(crate) fn decode(mut bytes: Bytes, magic: &[u8; 8]) -> Result<Body, FormatEr
     }
     let start = usize::try_from(length).ok().and_then(|length| bytes.len().checked_sub(length));
     let description = bytes.split_off(start.ok_or(FormatError::Part("description"))?);
-    if version < Format::One as u32 || crc32c::crc32c(&description) != crc {
+    if version == 0 || crc32c::crc32c(&description) != crc {
         return Err(FormatError::Part("description"));
     }
     Ok(Body { data: bytes, description })

@@ -23,12 +23,8 @@ use crate::record_ages::{AgesMessage, RecordAges};
 use crate::transaction_state::{TransactionState, TransactionsMessage};
 use crate::waiters::Waiters;
 
-/// Version of the snapshot encoding.
-const SNAPSHOT_VERSION: u32 = 1;
-/// Version of a snapshot with transactions. Older builds would serve aborted records.
-const TRANSACTIONS_VERSION: u32 = 2;
-/// Version of a snapshot with a manifest. Older builds would take the records in the bucket for deleted.
-const MANIFEST_VERSION: u32 = 3;
+/// Version of the snapshot encoding. Version 1 has no transactions, and version 2 no manifest.
+const SNAPSHOT_VERSION: u32 = 3;
 
 /// State maintained by the applier and read by [`Partition`](crate::Partition).
 #[derive(Default)]
@@ -175,11 +171,7 @@ impl Applier for PartitionApplier {
         let snapshot = Snapshot {
             compaction,
             erasure: Some(*self.state.erasure.lock()).filter(ErasureState::has_erasers),
-            version: match (&manifest, &transactions) {
-                (Some(_), _) => MANIFEST_VERSION,
-                (None, Some(_)) => TRANSACTIONS_VERSION,
-                (None, None) => SNAPSHOT_VERSION,
-            },
+            version: SNAPSHOT_VERSION,
             manifest,
             transactions,
             producers: self.state.producers.lock().snapshot(),
@@ -266,9 +258,9 @@ struct Decoded {
 fn decode(encoded: &[u8]) -> Result<Decoded, RestoreError> {
     let Snapshot { version, producers, compaction, transactions, manifest, erasure, ages } =
         Snapshot::decode(encoded).map_err(|error| RestoreError(error.to_string()))?;
-    if !(SNAPSHOT_VERSION..=MANIFEST_VERSION).contains(&version) {
+    if !(1..=SNAPSHOT_VERSION).contains(&version) {
         return Err(RestoreError(format!(
-            "partition state has version {version}; this node knows up to {MANIFEST_VERSION}"
+            "partition state has version {version}; this node knows up to {SNAPSHOT_VERSION}"
         )));
     }
     let producers = ProducerState::restore(&producers).map_err(|error| RestoreError(error.to_string()))?;

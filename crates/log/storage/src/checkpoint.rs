@@ -23,8 +23,8 @@ use crate::journal::Position;
 use crate::raft_log::RaftLogSection;
 
 const MAGIC: [u8; 8] = *b"HWCHECKP";
-/// Version 2 has histories, which older builds would ignore. A checkpoint without any is written as version 1.
-const HISTORIES_VERSION: u32 = 2;
+/// In versions 1 and 2, the body is not compressed. Version 1 has no histories.
+const PLAIN_VERSION: u32 = 2;
 /// In version 3, the body is a zstd frame. The length and the checksum are those of the frame.
 const VERSION: u32 = 3;
 /// A smaller body takes one page anyway.
@@ -223,8 +223,7 @@ fn checksum(version: u32, body: &[u8]) -> u32 {
 pub fn write(disk: &dyn Disk, directory: &Path, checkpoint: &Checkpoint) -> io::Result<u64> {
     let (version, body) = match checkpoint.encode_to_vec() {
         body if body.len() > COMPRESSED_BYTES_MIN => (VERSION, zstd::bulk::compress(&body, ZSTD_LEVEL)?),
-        body if checkpoint.groups.iter().any(|group| group.history.is_some()) => (HISTORIES_VERSION, body),
-        body => (1, body),
+        body => (PLAIN_VERSION, body),
     };
     let mut header = Vec::with_capacity(HEADER_LEN);
     header.put_slice(&MAGIC);

@@ -10,7 +10,7 @@ use crate::{
     BackupChange, BackupRecords, ClaimId, MetadataError, MetadataVersion, Pin, RestoreTime, RestoredFrom,
 };
 
-/// Returns `None` for a cluster without a bucket, whose snapshots older builds must be able to read.
+/// Returns `None` for a cluster without a bucket.
 pub(super) fn write_records(records: &BackupRecords) -> Option<wire::Backup> {
     let key_of = |point: Option<RestorePointId>| point.map(|point| point.to_string());
     let pins = records.pins.iter().map(|(topic, pin)| wire::Pin {

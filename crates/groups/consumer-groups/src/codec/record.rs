@@ -6,7 +6,7 @@ use prost::Message;
 
 use super::member::{read_current, read_description, write_current, write_description};
 use super::wire::{self, Change};
-use super::{Reader, classic, share, version_of, write_partition, write_partitions, write_topic_id};
+use super::{FORMAT_VERSION, Reader, classic, share, write_partition, write_partitions, write_topic_id};
 use crate::error::GroupsError;
 use crate::ids::Epoch;
 use crate::record::{CommittedOffset, GroupChange, GroupHead, GroupKind, GroupRecord};
@@ -18,7 +18,7 @@ const READER: Reader = Reader { what: "records" };
 /// records in order.
 pub fn encode_records(records: &[GroupRecord]) -> Bytes {
     let records: Vec<wire::Record> = records.iter().map(write_record).collect();
-    wire::Records { version: version_of(&records), records }.encode_to_vec().into()
+    wire::Records { version: FORMAT_VERSION, records }.encode_to_vec().into()
 }
 
 /// Decodes records encoded by [`encode_records`].

@@ -44,7 +44,7 @@ pub(super) fn write_ledger(partition: PartitionId, change: &LedgerChange) -> wir
         LedgerChange::Consumed => wire::LedgerChange::Consumed(()),
         LedgerChange::Epoch(start) => {
             epoch = Some(wire::EpochStart { epoch: start.epoch.0, first: start.first.0 });
-            // Earlier versions do not know the field `epoch`. For them, this record changes nothing.
+            // Each record needs a change, and this one changes nothing.
             wire::LedgerChange::Finished(wire::Ranges::default())
         }
     };

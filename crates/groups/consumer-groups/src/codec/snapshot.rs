@@ -17,7 +17,7 @@ use highwater_types::limits::GROUPS_SNAPSHOT_CHUNK_BYTES;
 use prost::Message;
 
 use super::record::{read_record, write_record};
-use super::{Reader, version_of, wire};
+use super::{FORMAT_VERSION, Reader, wire};
 use crate::error::GroupsError;
 use crate::group::{Group, Member};
 use crate::ids::GroupName;
@@ -56,7 +56,6 @@ pub(crate) fn encode_snapshot(state: &GroupsState) -> impl Iterator<Item = Bytes
 }
 
 fn encode_piece(number: u32, is_last: bool, records: Vec<wire::Record>) -> Bytes {
-    let version = version_of(&records);
     let body = wire::Records { version: 0, records };
     let mut checked = Vec::with_capacity(HEADER_BYTES - CHECKED_FROM + body.encoded_len());
     checked.put_u32_le(number);
@@ -64,7 +63,7 @@ fn encode_piece(number: u32, is_last: bool, records: Vec<wire::Record>) -> Bytes
     checked.extend_from_slice(&body.encode_to_vec());
     let mut out = Vec::with_capacity(CHECKED_FROM + checked.len());
     out.extend_from_slice(&MAGIC);
-    out.put_u32_le(version);
+    out.put_u32_le(FORMAT_VERSION);
     out.put_u32_le(crc32c::crc32c(&checked));
     out.extend_from_slice(&checked);
     out.into()

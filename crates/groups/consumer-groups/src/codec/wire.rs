@@ -255,7 +255,7 @@ pub(super) struct Group {
     pub(super) topics: Vec<NamedTopic>,
     #[prost(int64, optional, tag = "4")]
     pub(super) empty_since_ms: Option<i64>,
-    /// Needs no newer format version, because it only describes the group. Earlier builds ignore it.
+    /// Needs no newer format version, because it only describes the group.
     #[prost(string, optional, tag = "5")]
     pub(super) protocol_type: Option<String>,
 }

@@ -15,22 +15,19 @@ use super::state::ExpiryMark;
 
 /// Current version of the format.
 const VERSION: u32 = 1;
-/// Value of the fields by which versions up to 0.2.0 expire producers. With it, they expire none of them.
-const NEVER_EXPIRES_MS: i64 = i64::MAX;
 
+/// Stored snapshots can have a tag 2, which means nothing.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Snapshot {
     #[prost(uint32, tag = "1")]
     version: u32,
-    #[prost(sint64, tag = "2")]
-    log_time_ms: i64,
     /// Sorted by id, without duplicates.
     #[prost(message, repeated, tag = "3")]
     producers: Vec<Producer>,
-    /// In the order in which they were forgotten. Older builds ignore this field.
+    /// In the order in which they were forgotten.
     #[prost(message, repeated, tag = "4")]
     forgotten: Vec<Forgotten>,
-    /// The [`ExpiryMark`]. Older builds ignore these two fields, and set a new mark at each start.
+    /// The [`ExpiryMark`].
     #[prost(int64, optional, tag = "5")]
     marked_end: Option<i64>,
     #[prost(sint64, optional, tag = "6")]
@@ -50,14 +47,13 @@ struct Forgotten {
     base_offset: i64,
 }
 
+/// Stored snapshots can have a tag 3, which means nothing.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Producer {
     #[prost(int64, tag = "1")]
     id: i64,
     #[prost(int32, tag = "2")]
     epoch: i32,
-    #[prost(sint64, tag = "3")]
-    last_seen_ms: i64,
     /// Oldest first.
     #[prost(message, repeated, tag = "4")]
     batches: Vec<Batch>,
@@ -90,9 +86,7 @@ pub(super) fn encode(
     });
     let forgotten = forgotten.collect();
     let (marked_end, marked_at_ms) = (mark.map(|mark| mark.end.0), mark.and_then(|mark| Some(mark.at?.0)));
-    Snapshot { version: VERSION, log_time_ms: NEVER_EXPIRES_MS, producers, forgotten, marked_end, marked_at_ms }
-        .encode_to_vec()
-        .into()
+    Snapshot { version: VERSION, producers, forgotten, marked_end, marked_at_ms }.encode_to_vec().into()
 }
 
 /// The known producers and the forgotten ones.
@@ -149,12 +143,7 @@ fn write(id: ProducerId, entry: &ProducerEntry) -> Producer {
         base_offset: batch.base_offset.0,
         timestamp_ms: batch.timestamp.0,
     };
-    Producer {
-        id: id.0,
-        epoch: entry.epoch.0.into(),
-        last_seen_ms: NEVER_EXPIRES_MS,
-        batches: entry.batches().map(batch).collect(),
-    }
+    Producer { id: id.0, epoch: entry.epoch.0.into(), batches: entry.batches().map(batch).collect() }
 }
 
 fn read(producer: &Producer) -> Result<(ProducerId, ProducerEntry), ProducerSnapshotError> {

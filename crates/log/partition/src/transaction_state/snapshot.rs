@@ -49,7 +49,7 @@ struct Span {
 }
 
 impl TransactionState {
-    /// Returns `None` before the first transaction, so that older versions can read the snapshot.
+    /// Returns `None` before the first transaction.
     pub(crate) fn snapshot(&self) -> Option<TransactionsMessage> {
         let last_markers = self.producers.iter().filter_map(|(producer, entry)| {
             Some(LastMarker { producer: producer.0, number: entry.ended.0, offset: entry.last_marker?.0 })

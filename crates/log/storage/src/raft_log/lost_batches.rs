@@ -11,7 +11,7 @@ use highwater_types::{Offset, RaftIndex};
 use super::{LogError, RaftLog};
 use crate::entry::{Entry, LogId, Payload};
 
-/// Marks a log with stand-ins as broken in a checkpoint, because older builds would apply them. Never change this text.
+/// Marks a log with stand-ins in a checkpoint. Stored checkpoints have this text, so never change it.
 pub(crate) const HAS_STAND_INS: &str = "it has lost batches, which version 0.5.0 or later can repair";
 
 /// An entry of the tail whose batch is a stand-in.

@@ -18,7 +18,7 @@ use crate::entry::{Entry, LogId, Payload};
 use crate::history::HistoryManifest;
 
 const MAGIC: [u8; 8] = *b"HWSTATE\0";
-/// Version 2 has a history. A snapshot without one is written as version 1, which older nodes read.
+/// Version 1 has no history.
 const VERSION: u32 = 2;
 const HEADER_LEN: usize = 24;
 
@@ -106,7 +106,7 @@ impl RaftLogSnapshot {
         let body_len = message.encoded_len();
         let mut out = Vec::with_capacity(HEADER_LEN + body_len);
         out.put_slice(&MAGIC);
-        out.put_u32_le(if self.history.is_some() { VERSION } else { 1 });
+        out.put_u32_le(VERSION);
         out.put_u32_le(0);
         out.put_u64_le(body_len as u64);
         out.put_slice(&message.encode_to_vec());

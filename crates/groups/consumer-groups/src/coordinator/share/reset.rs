@@ -73,8 +73,8 @@ impl DecisionBuilder<'_> {
         Ok(())
     }
 
-    /// Replaces some ledgers of a topic. Earlier versions know no record that takes back a part of a ledger. They can only
-    /// forget a topic, and then get its ledgers again.
+    /// Replaces some ledgers of a topic. No record takes back a part of a ledger, so the topic is forgotten, and then
+    /// gets its ledgers again.
     pub(super) fn replace_ledgers(
         &mut self,
         group: &GroupName,
