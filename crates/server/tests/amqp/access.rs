@@ -191,7 +191,10 @@ async fn users_without_rights_cannot_find_out_which_exchanges_exist() {
     for exchange in ["bound", "empty", "missing"] {
         clerk.publish_with(to(exchange), Properties::default(), "secret").await;
         let reason = clerk.closed_because().await;
-        assert_eq!(reason, format!("ACCESS_REFUSED - user clerk has no right to topic {exchange}"));
+        assert_eq!(
+            reason,
+            format!("ACCESS_REFUSED - user clerk has no right to describe or use topic {exchange}")
+        );
         clerk.open_channel(1).await;
         node.allow("clerk", AccessOperation::Describe, ResourceKind::Topic, exchange).await;
     }

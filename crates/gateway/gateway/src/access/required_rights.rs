@@ -220,7 +220,7 @@ impl Rights {
             };
             return Err(match operation {
                 // Most other rights include `Describe`, and the user probably needs one of those.
-                Operation::Describe => self.denied(kind, &resource),
+                Operation::Describe => self.denied(kind, &format_args!("describe or use {resource}")),
                 _ => self.denied(kind, &format_args!("{operation} {resource}")),
             });
         }
