@@ -52,7 +52,7 @@ fn compare(
             change.action = Action::Delete;
             change.steps.push(Step::DeleteQueue);
             change.dangers.push("its messages are deleted");
-            change.warn_if(is_target_of_unlisted, "an unlisted queue loses its dead letters from now on");
+            change.warn_if(is_target_of_unlisted, "the dead letters of an unlisted queue have nowhere to go");
         }
         (Some(queue), Some(_)) if queue.is_stream => {
             change.refusals.push(format!("{name} is a stream; keep it in RabbitMQ's definitions"));
