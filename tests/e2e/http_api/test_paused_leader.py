@@ -20,7 +20,7 @@ NOT_PLAYED = {
         "/record", "/message", "/messages", "/members/{member}", "/groups/{group}", "-offsets", "/purge", "/redrive",
         "/requeue", "/reject", "/recover", "/abort", "/init", "/restore", "/restore-points", "/subjects/{subject}",
     ],
-    "it changes only the metadata": [
+    "it changes only the metadata, like the calls of the next test": [
         "/topics", "/topics/{topic}", "/configs", "/partitions", "/undelete", "/queues", "/queues/{queue}", "/bindings",
         "/policies/{name}", "/definitions/{kind}", "-definitions", "/cluster/settings", "/nodes/{node_id}", "/mode", "/replace",
         "/reassignments", "/plan", "/cancel", "/unpin", "/users/{user}", "/revoke-certificates", "/access-rules", "/quotas",
@@ -99,3 +99,30 @@ def test_reads_and_idempotent_calls_outlast_the_pause_of_their_leader(tmp_path):
             assert not failures, failures
         finally:
             os.kill(nodes.pids()[2], signal.SIGCONT)
+
+
+def test_calls_for_the_metadata_go_on_soon_after_its_paused_leader_is_replaced(tmp_path):
+    with Cluster(tmp_path, 3, {"http.api": "true"}) as nodes:
+        nodes.wait_until_healthy()
+        wait_for("all nodes vote", lambda: "voters 1,2,3" in nodes.run("cluster status"))
+        paused = nodes.json("cluster describe")["controller_node_id"]
+        api = Api(nodes, node=paused % 3 + 1)
+        calls = [("GET", "/definitions/queues", None), ("GET", "/queues/missing", None)]
+        calls += [("POST", "/topics", {"name": "orders", "replication_factor": 3}), ("POST", "/queues", {"name": "jobs"})]
+
+        def play(method, path, body):
+            status = api.send(method, path, json=body).status_code
+            return status, time.monotonic()
+
+        os.kill(nodes.pids()[paused - 1], signal.SIGSTOP)
+        try:
+            with ThreadPoolExecutor(len(calls)) as threads:
+                played = [threads.submit(play, *call) for call in calls]
+                wait_for("another node leads", lambda: int(api.get("/cluster").get("controller_node_id") or 0) not in (0, paused))
+                elected_at = time.monotonic()
+            statuses, ends = zip(*(call.result() for call in played))
+            assert [status // 100 for status in statuses] == [2, 4, 2, 2]
+            # The calls need about 0.1 s. The rest is for a busy machine.
+            assert max(ends) - elected_at < 1.5, [end - elected_at for end in ends]
+        finally:
+            os.kill(nodes.pids()[paused - 1], signal.SIGCONT)
