@@ -73,7 +73,9 @@ func (x *InitWriterRequest) GetTopic() string {
 type InitWriterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// For its first Write.
-	Token         string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	// Whether "may_split" of Write has an effect. It has from feature level 22 on.
+	CanSplit      bool `protobuf:"varint,2,opt,name=can_split,json=canSplit,proto3" json:"can_split,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -113,6 +115,13 @@ func (x *InitWriterResponse) GetToken() string {
 		return x.Token
 	}
 	return ""
+}
+
+func (x *InitWriterResponse) GetCanSplit() bool {
+	if x != nil {
+		return x.CanSplit
+	}
+	return false
 }
 
 // A record to write.
@@ -204,7 +213,7 @@ type WriteRequest struct {
 	// Name of the topic.
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The records, at least one. Those of one partition must together fit into the topic's max.message.bytes. In a
-	// transaction without expected_offset, only each record must.
+	// transaction without expected_offset, only each record must. See also "may_split".
 	Records []*NewRecord `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
 	// From InitWriter, or from the response to the writer's previous Write. However often a request is repeated, its
 	// records are then written once. Without a token, a repeated request can write them twice.
@@ -226,7 +235,10 @@ type WriteRequest struct {
 	PerKey bool `protobuf:"varint,6,opt,name=per_key,json=perKey,proto3" json:"per_key,omitempty"`
 	// The cursor of the Read from which expected_offset comes. If the log has lost records since, as in a restore, the
 	// call fails with OFFSET_MISMATCH, even though new records have got their offsets.
-	Cursor        string `protobuf:"bytes,7,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Cursor string `protobuf:"bytes,7,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Lets the node store the records of a partition in up to five batches of max.message.bytes, one after the other.
+	// After a failure, a partition may then have only the first of its records. Needs a token, and no expected_offset.
+	MaySplit      bool `protobuf:"varint,8,opt,name=may_split,json=maySplit,proto3" json:"may_split,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -308,6 +320,13 @@ func (x *WriteRequest) GetCursor() string {
 		return x.Cursor
 	}
 	return ""
+}
+
+func (x *WriteRequest) GetMaySplit() bool {
+	if x != nil {
+		return x.MaySplit
+	}
+	return false
 }
 
 // Where the records are.
@@ -742,7 +761,10 @@ type PollRequest struct {
 	// Name of a member that stays the same when its process restarts, and in all of its calls. A process that polls
 	// without a token takes over the partitions of the member with this name at once. The earlier process then fails
 	// with FENCED_INSTANCE, and must stop.
-	InstanceId    string `protobuf:"bytes,11,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	InstanceId string `protobuf:"bytes,11,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// With manual_commit: asks for the records after those that came with the token, even if those are not committed. A
+	// member can thus get its next page while it works, and commit less often. See "is_continued" of the response.
+	Continues     bool `protobuf:"varint,12,opt,name=continues,proto3" json:"continues,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -854,6 +876,13 @@ func (x *PollRequest) GetInstanceId() string {
 	return ""
 }
 
+func (x *PollRequest) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
+}
+
 // Records for a member, in order within each partition.
 type PollResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -875,7 +904,13 @@ type PollResponse struct {
 	OwnedPartitions uint32 `protobuf:"varint,6,opt,name=owned_partitions,json=ownedPartitions,proto3" json:"owned_partitions,omitempty"`
 	// Number of offsets that cannot be read until an open transaction ends. A full response counts only the partitions
 	// that the node has looked at.
-	HeldBack      uint64 `protobuf:"varint,7,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
+	HeldBack uint64 `protobuf:"varint,7,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
+	// With "continues": whether these records follow those of the request's token. A Commit with the new token then also
+	// covers the earlier pages, unless it names offsets. If this is false, as when the member's partitions have changed,
+	// ignore the response: commit what you have finished, and poll with the request's token, without "continues".
+	IsContinued bool `protobuf:"varint,8,opt,name=is_continued,json=isContinued,proto3" json:"is_continued,omitempty"`
+	// Whether further records may be ready.
+	HasMore       bool `protobuf:"varint,9,opt,name=has_more,json=hasMore,proto3" json:"has_more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -957,6 +992,20 @@ func (x *PollResponse) GetHeldBack() uint64 {
 		return x.HeldBack
 	}
 	return 0
+}
+
+func (x *PollResponse) GetIsContinued() bool {
+	if x != nil {
+		return x.IsContinued
+	}
+	return false
+}
+
+func (x *PollResponse) GetHasMore() bool {
+	if x != nil {
+		return x.HasMore
+	}
+	return false
 }
 
 // Records that a member has processed.
@@ -1190,9 +1239,10 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\n" +
 	"!highwater/v1/record_service.proto\x12\fhighwater.v1\x1a\x19highwater/v1/errors.proto\x1a\x1ehighwater/v1/log_service.proto\x1a\x1ahighwater/v1/records.proto\x1a&highwater/v1/transaction_service.proto\")\n" +
 	"\x11InitWriterRequest\x12\x14\n" +
-	"\x05topic\x18\x01 \x01(\tR\x05topic\"*\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\"G\n" +
 	"\x12InitWriterResponse\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\tR\x05token\"\xe9\x01\n" +
+	"\x05token\x18\x01 \x01(\tR\x05token\x12\x1b\n" +
+	"\tcan_split\x18\x02 \x01(\bR\bcanSplit\"\xe9\x01\n" +
 	"\tNewRecord\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\fH\x00R\x03key\x88\x01\x01\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\fH\x01R\x05value\x88\x01\x01\x12.\n" +
@@ -1203,7 +1253,7 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\x06_valueB\x0f\n" +
 	"\r_timestamp_msB\f\n" +
 	"\n" +
-	"_partition\"\xa3\x02\n" +
+	"_partition\"\xc0\x02\n" +
 	"\fWriteRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x121\n" +
 	"\arecords\x18\x02 \x03(\v2\x17.highwater.v1.NewRecordR\arecords\x12\x14\n" +
@@ -1211,7 +1261,8 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\vtransaction\x18\x04 \x01(\v2\x1f.highwater.v1.TransactionHandleR\vtransaction\x12,\n" +
 	"\x0fexpected_offset\x18\x05 \x01(\x03H\x00R\x0eexpectedOffset\x88\x01\x01\x12\x17\n" +
 	"\aper_key\x18\x06 \x01(\bR\x06perKey\x12\x16\n" +
-	"\x06cursor\x18\a \x01(\tR\x06cursorB\x12\n" +
+	"\x06cursor\x18\a \x01(\tR\x06cursor\x12\x1b\n" +
+	"\tmay_split\x18\b \x01(\bR\bmaySplitB\x12\n" +
 	"\x10_expected_offset\"_\n" +
 	"\rWriteResponse\x12\x1e\n" +
 	"\n" +
@@ -1257,7 +1308,7 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\bonly_key\x18\a \x01(\bR\aonlyKey\x1a>\n" +
 	"\x10NextOffsetsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xf9\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x97\x03\n" +
 	"\vPollRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x14\n" +
@@ -1272,9 +1323,10 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\tclient_id\x18\n" +
 	" \x01(\tR\bclientId\x12\x1f\n" +
 	"\vinstance_id\x18\v \x01(\tR\n" +
-	"instanceIdB\n" +
+	"instanceId\x12\x1c\n" +
+	"\tcontinues\x18\f \x01(\bR\tcontinuesB\n" +
 	"\n" +
-	"\b_wait_ms\"\x9d\x02\n" +
+	"\b_wait_ms\"\xdb\x02\n" +
 	"\fPollResponse\x124\n" +
 	"\arecords\x18\x01 \x03(\v2\x1a.highwater.v1.StoredRecordR\arecords\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12#\n" +
@@ -1282,7 +1334,9 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\x06errors\x18\x04 \x03(\v2\x19.highwater.v1.ErrorDetailR\x06errors\x12!\n" +
 	"\flost_records\x18\x05 \x01(\x04R\vlostRecords\x12)\n" +
 	"\x10owned_partitions\x18\x06 \x01(\rR\x0fownedPartitions\x12\x1b\n" +
-	"\theld_back\x18\a \x01(\x04R\bheldBack\"\xfd\x01\n" +
+	"\theld_back\x18\a \x01(\x04R\bheldBack\x12!\n" +
+	"\fis_continued\x18\b \x01(\bR\visContinued\x12\x19\n" +
+	"\bhas_more\x18\t \x01(\bR\ahasMore\"\xfd\x01\n" +
 	"\rCommitRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12A\n" +

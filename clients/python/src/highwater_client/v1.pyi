@@ -3499,10 +3499,12 @@ class InitWriterRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ...) -> None: ...
 
 class InitWriterResponse(_message.Message):
-    __slots__ = ("token",)
+    __slots__ = ("token", "can_split")
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    CAN_SPLIT_FIELD_NUMBER: _ClassVar[int]
     token: str
-    def __init__(self, token: _Optional[str] = ...) -> None: ...
+    can_split: bool
+    def __init__(self, token: _Optional[str] = ..., can_split: _Optional[bool] = ...) -> None: ...
 
 class NewRecord(_message.Message):
     __slots__ = ("key", "value", "headers", "timestamp_ms", "partition")
@@ -3519,7 +3521,7 @@ class NewRecord(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., headers: _Optional[_Iterable[_Union[Header, _Mapping]]] = ..., timestamp_ms: _Optional[int] = ..., partition: _Optional[int] = ...) -> None: ...
 
 class WriteRequest(_message.Message):
-    __slots__ = ("topic", "records", "token", "transaction", "expected_offset", "per_key", "cursor")
+    __slots__ = ("topic", "records", "token", "transaction", "expected_offset", "per_key", "cursor", "may_split")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
@@ -3527,6 +3529,7 @@ class WriteRequest(_message.Message):
     EXPECTED_OFFSET_FIELD_NUMBER: _ClassVar[int]
     PER_KEY_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
+    MAY_SPLIT_FIELD_NUMBER: _ClassVar[int]
     topic: str
     records: _containers.RepeatedCompositeFieldContainer[NewRecord]
     token: str
@@ -3534,7 +3537,8 @@ class WriteRequest(_message.Message):
     expected_offset: int
     per_key: bool
     cursor: str
-    def __init__(self, topic: _Optional[str] = ..., records: _Optional[_Iterable[_Union[NewRecord, _Mapping]]] = ..., token: _Optional[str] = ..., transaction: _Optional[_Union[TransactionHandle, _Mapping]] = ..., expected_offset: _Optional[int] = ..., per_key: _Optional[bool] = ..., cursor: _Optional[str] = ...) -> None: ...
+    may_split: bool
+    def __init__(self, topic: _Optional[str] = ..., records: _Optional[_Iterable[_Union[NewRecord, _Mapping]]] = ..., token: _Optional[str] = ..., transaction: _Optional[_Union[TransactionHandle, _Mapping]] = ..., expected_offset: _Optional[int] = ..., per_key: _Optional[bool] = ..., cursor: _Optional[str] = ..., may_split: _Optional[bool] = ...) -> None: ...
 
 class WriteResponse(_message.Message):
     __slots__ = ("partitions", "offsets", "token")
@@ -3614,7 +3618,7 @@ class ReadResponse(_message.Message):
     def __init__(self, records: _Optional[_Iterable[_Union[StoredRecord, _Mapping]]] = ..., cursor: _Optional[str] = ..., is_at_end: _Optional[bool] = ..., errors: _Optional[_Iterable[_Union[ErrorDetail, _Mapping]]] = ..., next_offsets: _Optional[_Mapping[int, int]] = ..., held_back: _Optional[int] = ..., only_key: _Optional[bool] = ...) -> None: ...
 
 class PollRequest(_message.Message):
-    __slots__ = ("group", "topics", "token", "max_records", "wait_ms", "lease_ms", "start", "manual_commit", "max_message_bytes", "client_id", "instance_id")
+    __slots__ = ("group", "topics", "token", "max_records", "wait_ms", "lease_ms", "start", "manual_commit", "max_message_bytes", "client_id", "instance_id", "continues")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
@@ -3626,6 +3630,7 @@ class PollRequest(_message.Message):
     MAX_MESSAGE_BYTES_FIELD_NUMBER: _ClassVar[int]
     CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
     INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
+    CONTINUES_FIELD_NUMBER: _ClassVar[int]
     group: str
     topics: _containers.RepeatedScalarFieldContainer[str]
     token: str
@@ -3637,10 +3642,11 @@ class PollRequest(_message.Message):
     max_message_bytes: int
     client_id: str
     instance_id: str
-    def __init__(self, group: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., token: _Optional[str] = ..., max_records: _Optional[int] = ..., wait_ms: _Optional[int] = ..., lease_ms: _Optional[int] = ..., start: _Optional[_Union[StartPosition, _Mapping]] = ..., manual_commit: _Optional[bool] = ..., max_message_bytes: _Optional[int] = ..., client_id: _Optional[str] = ..., instance_id: _Optional[str] = ...) -> None: ...
+    continues: bool
+    def __init__(self, group: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., token: _Optional[str] = ..., max_records: _Optional[int] = ..., wait_ms: _Optional[int] = ..., lease_ms: _Optional[int] = ..., start: _Optional[_Union[StartPosition, _Mapping]] = ..., manual_commit: _Optional[bool] = ..., max_message_bytes: _Optional[int] = ..., client_id: _Optional[str] = ..., instance_id: _Optional[str] = ..., continues: _Optional[bool] = ...) -> None: ...
 
 class PollResponse(_message.Message):
-    __slots__ = ("records", "token", "lease_expired", "errors", "lost_records", "owned_partitions", "held_back")
+    __slots__ = ("records", "token", "lease_expired", "errors", "lost_records", "owned_partitions", "held_back", "is_continued", "has_more")
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     LEASE_EXPIRED_FIELD_NUMBER: _ClassVar[int]
@@ -3648,6 +3654,8 @@ class PollResponse(_message.Message):
     LOST_RECORDS_FIELD_NUMBER: _ClassVar[int]
     OWNED_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     HELD_BACK_FIELD_NUMBER: _ClassVar[int]
+    IS_CONTINUED_FIELD_NUMBER: _ClassVar[int]
+    HAS_MORE_FIELD_NUMBER: _ClassVar[int]
     records: _containers.RepeatedCompositeFieldContainer[StoredRecord]
     token: str
     lease_expired: bool
@@ -3655,7 +3663,9 @@ class PollResponse(_message.Message):
     lost_records: int
     owned_partitions: int
     held_back: int
-    def __init__(self, records: _Optional[_Iterable[_Union[StoredRecord, _Mapping]]] = ..., token: _Optional[str] = ..., lease_expired: _Optional[bool] = ..., errors: _Optional[_Iterable[_Union[ErrorDetail, _Mapping]]] = ..., lost_records: _Optional[int] = ..., owned_partitions: _Optional[int] = ..., held_back: _Optional[int] = ...) -> None: ...
+    is_continued: bool
+    has_more: bool
+    def __init__(self, records: _Optional[_Iterable[_Union[StoredRecord, _Mapping]]] = ..., token: _Optional[str] = ..., lease_expired: _Optional[bool] = ..., errors: _Optional[_Iterable[_Union[ErrorDetail, _Mapping]]] = ..., lost_records: _Optional[int] = ..., owned_partitions: _Optional[int] = ..., held_back: _Optional[int] = ..., is_continued: _Optional[bool] = ..., has_more: _Optional[bool] = ...) -> None: ...
 
 class CommitRequest(_message.Message):
     __slots__ = ("group", "token", "transaction", "leave", "abandon", "offsets", "renew")

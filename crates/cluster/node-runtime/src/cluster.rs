@@ -176,6 +176,11 @@ impl Cluster {
         self.image().has_level(FeatureLevel::PAGE_FETCHES)
     }
 
+    /// Returns whether every node knows `may_split` of `Write`.
+    pub fn all_nodes_split_writes(&self) -> bool {
+        self.image().has_level(FeatureLevel::SPLIT_WRITES)
+    }
+
     /// Returns whether this cluster was filled from a backup.
     pub fn is_restored(&self) -> bool {
         self.image().backup().restored_from.is_some()

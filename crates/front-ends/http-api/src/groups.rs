@@ -14,8 +14,27 @@ pub(crate) async fn poll(caller: &Caller, mut request: v1::PollRequest) -> Resul
         request.max_message_bytes = u32::MAX;
     }
     let mut client = grpc_client!(RecordServiceClient, caller.clone());
-    let v1::PollResponse { records, token, lease_expired, errors, lost_records, owned_partitions, held_back } =
-        client.poll(request).await?.into_inner();
+    let v1::PollResponse {
+        records,
+        token,
+        lease_expired,
+        errors,
+        lost_records,
+        owned_partitions,
+        held_back,
+        is_continued,
+        has_more,
+    } = client.poll(request).await?.into_inner();
     let records = records.into_iter().map(record_to_json).collect();
-    Ok(v1::PolledPage { records, token, lease_expired, errors, lost_records, owned_partitions, held_back })
+    Ok(v1::PolledPage {
+        records,
+        token,
+        lease_expired,
+        errors,
+        lost_records,
+        owned_partitions,
+        held_back,
+        is_continued,
+        has_more,
+    })
 }

@@ -6,6 +6,9 @@
 //!
 //! Invariant: a `Poll` responds only after its token's offsets are committed. A partition that the next token lacks
 //! therefore needs no further commit, and the next call can commit, report the release and read at the same time.
+//!
+//! Invariant: a `Poll` that `continues` neither joins nor releases nor rewinds, because the client may still be working
+//! on the token's page. It leaves all of that to a later call without `continues`.
 
 mod commit;
 mod member;
@@ -20,7 +23,7 @@ use futures_util::future::{BoxFuture, try_join};
 use highwater_broker::{BrokerError, StartAt};
 use highwater_consumer_groups::MemberId;
 use highwater_proto::{EncodedFields, v1};
-use highwater_types::mutant;
+use highwater_types::{ErrorCode, mutant};
 use prost::Message as _;
 use tokio::time::Instant;
 
@@ -34,7 +37,7 @@ use highwater_gateway::calls::authorize::Authorize as _;
 use highwater_gateway::calls::groups::convert::{group, instance, subscription};
 
 const WAIT_MS_DEFAULT: u32 = 5000;
-/// The tag and the value of `lost_records`.
+/// The tag and the value of `lost_records` or `is_continued`.
 const COUNT_BYTES: usize = 11;
 
 /// A response, and records that belong in front of its own.
@@ -78,6 +81,10 @@ impl ReadSession {
 
 impl Poll<'_> {
     async fn execute(&self, host: Option<SocketAddr>) -> Result<Polled, BrokerError> {
+        if self.request.continues && (self.request.token.is_empty() || !self.request.manual_commit) {
+            let message = "'continues' needs 'manual_commit', and the token of an earlier Poll";
+            return Err(BrokerError::invalid_request(message));
+        }
         if self.request.token.is_empty() {
             self.check_topics().await?;
             return self.respond(self.new_member()?, Page::default());
@@ -89,6 +96,14 @@ impl Poll<'_> {
             self.check_topics().await?;
         }
         let member = Member::new(self.session, &token)?;
+        if self.request.continues {
+            let not_continued = || v1::PollResponse { token: self.request.token.clone(), ..Default::default() };
+            let continued = match self.read_on(&member).await {
+                Err(error) if is_fenced(&error) => None,
+                continued => continued?,
+            };
+            return Ok(continued.unwrap_or_else(|| (not_continued(), EncodedFields::default())));
+        }
         let outcome = match token.epoch {
             Some(_) => self.consume(&member).await,
             None => member
@@ -139,19 +154,16 @@ impl Poll<'_> {
         let (began, token) = (Instant::now(), member.token);
         let mut deleted = self.deleted_topics().await;
         let has_topic = deleted.len() < self.request.topics.len();
-        let mut owned = OwnedPartitions::new(member, &self.request.topics, self.start);
+        let mut owned = OwnedPartitions::new(member, token.successor(), &self.request.topics, self.start);
         let size = token.pace.page_size(self.request.max_records, token.is_manual, token.record_bytes);
         let options = PageOptions { records_max: size.records, ..self.page_options(&owned.next)? };
         let processed = if token.is_manual { Vec::new() } else { token.uncommitted() };
         let waits_until = if has_topic { self.waits_until } else { began };
         let reading = self.read_while_assigned(member, &mut owned, &options, size.bytes, waits_until);
-        let ((), (mut page, mut change)) = try_join(member.commit(processed, None), reading).await?;
+        let ((), (mut page, change)) = try_join(member.commit(processed, None), reading).await?;
         // After the commit, which would undo a rewind.
         let lost_records = owned.move_into_logs(&mut page).await?;
-        // The lease begins with the response, so the last heartbeat must be within its slack.
-        if began.elapsed() > Duration::from_millis((LEASE_SLACK_MS / 2).into()) {
-            change = Interruption::split(member.renew().await)?.1.or(change);
-        }
+        let change = renew_if_late(member, began).await?.or(change);
         if let Some(membership) = change {
             return self.respond(token.successor().reassigned(membership), Page::default());
         }
@@ -167,6 +179,29 @@ impl Poll<'_> {
         page.errors.append(&mut deleted);
         let (response, encoded) = self.respond(owned.next, page)?;
         Ok((v1::PollResponse { lost_records, ..response }, encoded))
+    }
+
+    /// Returns the page after that of the token, or `None` if the member first has to hear of something else.
+    async fn read_on(&self, member: &Member<'_>) -> Result<Option<Polled>, BrokerError> {
+        let began = Instant::now();
+        let token = member.token;
+        if token.epoch.is_none() || !token.is_reported || !self.deleted_topics().await.is_empty() {
+            return Ok(None);
+        }
+        let mut owned = OwnedPartitions::new(member, token.continued(), &self.request.topics, self.start);
+        let size = token.pace.page_size(self.request.max_records, token.is_manual, token.record_bytes);
+        let options = PageOptions { records_max: size.records, ..self.page_options(&owned.next)? };
+        let (page, change) =
+            self.read_while_assigned(member, &mut owned, &options, size.bytes, self.waits_until).await?;
+        let needs_care = |error: &BrokerError| is_lasting(error) || error.code == ErrorCode::OffsetOutOfRange;
+        if change.is_some()
+            || page.errors.iter().any(needs_care)
+            || renew_if_late(member, began).await?.is_some()
+        {
+            return Ok(None);
+        }
+        let (response, encoded) = self.respond(owned.next, page)?;
+        Ok(Some((v1::PollResponse { is_continued: true, ..response }, encoded)))
     }
 
     /// Returns a page, or an empty one and the member's new state.
@@ -202,12 +237,24 @@ impl Poll<'_> {
             token: next.to_text()?,
             owned_partitions: next.owned.len().try_into().unwrap_or(u32::MAX),
             held_back: page.held_back,
+            has_more: page.count > 0 && !page.is_at_end,
             ..Default::default()
         };
         let bytes = || response.encoded_len() + page.encoded.size_bytes() + COUNT_BYTES;
         response.errors = self.limit.errors_that_fit(page.errors, bytes);
         Ok((response, page.encoded))
     }
+}
+
+/// The lease begins with the response, so the last heartbeat must be within its slack. Returns a change of the membership.
+async fn renew_if_late(
+    member: &Member<'_>,
+    began: Instant,
+) -> Result<Option<v1::GroupMembership>, BrokerError> {
+    if began.elapsed() <= Duration::from_millis((LEASE_SLACK_MS / 2).into()) {
+        return Ok(None);
+    }
+    Ok(Interruption::split(member.renew().await)?.1)
 }
 
 /// Returns whether a text is the token of a member of this group. For fuzzers.

@@ -1,6 +1,7 @@
 //! Tests `Read`, `Poll` and `Commit` with nothing but generated stubs.
 
 mod aborts;
+mod continued_polls;
 mod members;
 mod pages;
 mod partial_commits;

@@ -11625,6 +11625,12 @@ pub struct PolledPage {
     /// Number of offsets that cannot be read until an open transaction ends.
     #[prost(uint64, tag = "7")]
     pub held_back: u64,
+    /// With "continues": whether these records follow those of the request's token. Otherwise, ignore the response.
+    #[prost(bool, tag = "8")]
+    pub is_continued: bool,
+    /// Whether further records may be ready.
+    #[prost(bool, tag = "9")]
+    pub has_more: bool,
 }
 /// A message for a queue.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12693,6 +12699,9 @@ pub struct InitWriterResponse {
     /// For its first Write.
     #[prost(string, tag = "1")]
     pub token: ::prost::alloc::string::String,
+    /// Whether "may_split" of Write has an effect. It has from feature level 22 on.
+    #[prost(bool, tag = "2")]
+    pub can_split: bool,
 }
 /// A record to write.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12721,7 +12730,7 @@ pub struct WriteRequest {
     #[prost(string, tag = "1")]
     pub topic: ::prost::alloc::string::String,
     /// The records, at least one. Those of one partition must together fit into the topic's max.message.bytes. In a
-    /// transaction without expected_offset, only each record must.
+    /// transaction without expected_offset, only each record must. See also "may_split".
     #[prost(message, repeated, tag = "2")]
     pub records: ::prost::alloc::vec::Vec<NewRecord>,
     /// From InitWriter, or from the response to the writer's previous Write. However often a request is repeated, its
@@ -12750,6 +12759,10 @@ pub struct WriteRequest {
     /// call fails with OFFSET_MISMATCH, even though new records have got their offsets.
     #[prost(string, tag = "7")]
     pub cursor: ::prost::alloc::string::String,
+    /// Lets the node store the records of a partition in up to five batches of max.message.bytes, one after the other.
+    /// After a failure, a partition may then have only the first of its records. Needs a token, and no expected_offset.
+    #[prost(bool, tag = "8")]
+    pub may_split: bool,
 }
 /// Where the records are.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12901,6 +12914,10 @@ pub struct PollRequest {
     /// with FENCED_INSTANCE, and must stop.
     #[prost(string, tag = "11")]
     pub instance_id: ::prost::alloc::string::String,
+    /// With manual_commit: asks for the records after those that came with the token, even if those are not committed. A
+    /// member can thus get its next page while it works, and commit less often. See "is_continued" of the response.
+    #[prost(bool, tag = "12")]
+    pub continues: bool,
 }
 /// Records for a member, in order within each partition.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12931,6 +12948,14 @@ pub struct PollResponse {
     /// that the node has looked at.
     #[prost(uint64, tag = "7")]
     pub held_back: u64,
+    /// With "continues": whether these records follow those of the request's token. A Commit with the new token then also
+    /// covers the earlier pages, unless it names offsets. If this is false, as when the member's partitions have changed,
+    /// ignore the response: commit what you have finished, and poll with the request's token, without "continues".
+    #[prost(bool, tag = "8")]
+    pub is_continued: bool,
+    /// Whether further records may be ready.
+    #[prost(bool, tag = "9")]
+    pub has_more: bool,
 }
 /// Records that a member has processed.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -62,7 +62,16 @@ async fn begin(caller: &Caller, request: v1::WriteRecordsRequest) -> Result<Topi
     let records = records.into_iter().map(new_record).collect::<Result<Vec<_>, _>>()?;
     let resend = if token.is_empty() { Resend::MissingRecords } else { Resend::WholeRequest };
     let session = caller.api.gateway.session(caller.rights.clone(), Origin::Client);
-    let request = v1::WriteRequest { topic, records, token, transaction, expected_offset, per_key, cursor };
+    let request = v1::WriteRequest {
+        topic,
+        records,
+        token,
+        transaction,
+        expected_offset,
+        per_key,
+        cursor,
+        may_split: false,
+    };
     caller.api.readers.session(session.clone()).check_cursor_of(&request).await?;
     Ok(session.begin_write(request, resend).await?)
 }

@@ -50,7 +50,10 @@ impl Session {
             let target = self.find_target(&topic, Resend::WholeRequest, |_| true).await?;
             let producer = self.broker.producer_ids().allocate().await?.id;
             let token = Token::first(&target, producer, self.broker.random().next_u64());
-            Ok(v1::InitWriterResponse { token: token.encode() })
+            Ok(v1::InitWriterResponse {
+                token: token.encode(),
+                can_split: self.broker.cluster().all_nodes_split_writes(),
+            })
         })
     }
 
@@ -81,6 +84,11 @@ impl Session {
                     return Err(BrokerError::invalid_request(message));
                 }
                 self.rights.require(to::Transact, &handle.transactional_id)?;
+            }
+            if request.may_split && (token.is_none() || request.expected_offset.is_some()) {
+                let message =
+                    "'may_split' needs a token from InitWriter, and cannot be combined with 'expected_offset'";
+                return Err(BrokerError::invalid_request(message));
             }
             topic.id = token.map(|token| token.topic);
             let named = request.records.iter().filter_map(|record| record.partition).max();

@@ -29,8 +29,7 @@ pub(super) struct OwnedPartitions<'a> {
 type Starts = BTreeMap<usize, StartOffset>;
 
 impl<'a> OwnedPartitions<'a> {
-    pub(super) fn new(member: &'a Member<'a>, topics: &'a [String], start: StartAt) -> Self {
-        let mut next = member.token.successor();
+    pub(super) fn new(member: &'a Member<'a>, mut next: Token, topics: &'a [String], start: StartAt) -> Self {
         // A new coordinator can assign a topic whose name it does not know yet, and it tells an assignment only once.
         for topic in next.topics.iter_mut().filter(|topic| topic.name.is_empty()) {
             let name = convert::topic_id(&topic.id).ok().and_then(|id| member.session.cluster().topic_name(id));

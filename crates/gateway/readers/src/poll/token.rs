@@ -25,7 +25,7 @@ const TOPIC_BYTES_MAX: usize = 512;
 /// Most that a partition's three offsets and its epoch take.
 const OFFSETS_BYTES: usize = 36;
 /// Most that the other numbers of a token and of its response take.
-const NUMBERS_BYTES: usize = 80;
+const NUMBERS_BYTES: usize = 84;
 const LEASE_MS_DEFAULT: u32 = 5 * 60 * 1000;
 const LEASE_MS: RangeInclusive<u32> = 1000..=12 * 60 * 60 * 1000;
 
@@ -78,7 +78,7 @@ pub(super) struct Owned {
     pub(super) topic: u32,
     #[prost(uint32, tag = 2)]
     pub(super) partition: u32,
-    /// The group's offset, as last seen.
+    /// The group's offset, as last seen. `None` behind a page that may not be committed.
     #[prost(int64, optional, tag = 3)]
     pub(super) committed: Option<i64>,
     /// There is no record to read from `committed` up to here, exclusive.
@@ -177,6 +177,17 @@ impl Token {
                 Some(end) if !self.is_manual => (owned.committed, owned.page_start) = (Some(end), end),
                 _ => owned.page_end = None,
             }
+        }
+        next
+    }
+
+    /// Returns the state from which a `Poll` reads on behind this token's page, whether or not that is committed.
+    pub(super) fn continued(&self) -> Self {
+        let mut next = self.clone();
+        for owned in &mut next.owned {
+            let Some(end) = owned.page_end else { continue };
+            owned.committed = owned.committed.filter(|committed| *committed == end);
+            owned.page_start = end;
         }
         next
     }

@@ -1,4 +1,4 @@
-//! Writes in a transaction whose records for one partition exceed `max.message.bytes` together.
+//! Writes whose records for one partition exceed `max.message.bytes` together.
 
 use std::cell::Cell;
 
@@ -97,4 +97,31 @@ async fn only_a_transaction_without_a_condition_is_split_and_a_lower_limit_appli
 
     set_limit(&node, 10_000).await;
     assert_eq!(write(&node, &within).await.unwrap().offsets, Vec::from_iter(0..20));
+}
+
+#[tokio::test]
+async fn a_write_that_may_be_split_is_stored_once_after_a_new_leader_and_has_at_most_five_batches() {
+    let mut nodes = three_nodes().await;
+    nodes[0].create_replicated("orders", 1, 3, &[("max.message.bytes", "10000")]).await;
+    let mut client = RecordServiceClient::new(nodes[0].connect().await);
+    let init = v1::InitWriterRequest { topic: "orders".to_owned() };
+    eventually("all nodes split", async || {
+        client.init_writer(init.clone()).await.unwrap().into_inner().can_split
+    })
+    .await;
+    let token = new_token(&nodes[0]).await;
+    let split = |count| v1::WriteRequest { may_split: true, ..numbered(&token, count) };
+    assert_eq!(write(&nodes[0], &split(16)).await.unwrap_err(), "MESSAGE_TOO_LARGE");
+    let without_token = v1::WriteRequest { token: String::new(), ..split(15) };
+    let conditional = v1::WriteRequest { expected_offset: Some(0), ..split(15) };
+    for refused in [without_token, conditional] {
+        assert_eq!(write(&nodes[0], &refused).await.unwrap_err(), "INVALID_REQUEST");
+    }
+
+    assert_eq!(write(&nodes[1], &split(15)).await.unwrap().offsets, Vec::from_iter(0..15));
+    let id = leader(&nodes, "orders", 0).await;
+    let _data = nodes.remove(nodes.iter().position(|node| node.node.id().0 == id).unwrap()).stop().await;
+    let repeated = write(&nodes[0], &split(15)).await.unwrap();
+    assert_eq!(repeated.offsets, Vec::from_iter(0..15));
+    assert_eq!(write(&nodes[1], &request(&repeated.token, 1, "next")).await.unwrap().offsets, [15]);
 }

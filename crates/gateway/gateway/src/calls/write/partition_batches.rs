@@ -1,4 +1,4 @@
-//! The records of a request for one partition: one batch, or in a transaction as many as they need.
+//! The records of a request for one partition: one batch, or several if the request may be split.
 //!
 //! Where a batch ends depends only on keys, values, headers and the size limit, so each retry splits alike.
 

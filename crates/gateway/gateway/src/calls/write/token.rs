@@ -28,7 +28,7 @@ pub(super) struct Token {
     pub(super) sequence: Sequence,
     /// At least 1. Keys are hashed by it, so that a retry finds its partitions although the topic has grown.
     pub(super) partitions: u32,
-    /// The size of the batches in a transaction, so that a retry splits alike although the topic's limit has risen.
+    /// The size at which batches are split, so that a retry splits alike although the topic's limit has risen.
     /// `None` in a token of version 1, which a program may have stored.
     pub(super) split_bytes: Option<usize>,
 }

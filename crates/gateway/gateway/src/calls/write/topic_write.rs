@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, Condition, PendingCheck, TopicRef, WriteTarget};
 use highwater_proto::v1;
 use highwater_records::{BatchBuilder, Header, RecordsError, partition_for_key};
+use highwater_types::limits::PRODUCER_WINDOW_BATCHES;
 use highwater_types::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
 use super::Resend;
@@ -79,7 +80,7 @@ impl TopicWrite {
         let hashed_partitions = token.map_or(target.partition_count(), |token| token.partitions);
         let seed = token.map_or_else(|| session.broker.random().next_u64(), Token::seed);
         let condition = condition(request.expected_offset, request.per_key)?;
-        let may_split = request.transaction.is_some() && condition.is_none();
+        let may_split = (request.transaction.is_some() || request.may_split) && condition.is_none();
         let split_bytes = token.filter(|_| may_split).and_then(|token| token.split_bytes);
         // If the topic's limit has fallen, the leader would refuse the token's size, also in a retry.
         let split_bytes = split_bytes.map(|bytes| bytes.min(target.split_bytes()));
@@ -128,9 +129,14 @@ impl TopicWrite {
         let before = batches.builders.len().max(1);
         batches.append(content, &headers, timestamp, self.split_bytes).map_err(no_batch)?;
         self.splits += batches.builders.len() - before;
-        if self.splits > SPLITS_MAX {
+        // Outside a transaction, a partition recognizes a retry only among the producer's last batches.
+        let (used, batches_max) = match self.transaction {
+            Some(_) => (self.splits, SPLITS_MAX),
+            None => (batches.builders.len(), PRODUCER_WINDOW_BATCHES),
+        };
+        if used > batches_max {
             let message = format!(
-                "nothing was written: the records need more than {SPLITS_MAX} batches of the topic's \
+                "nothing was written: the records need more than {batches_max} batches of the topic's \
                  max.message.bytes, so send fewer at a time"
             );
             return Err(BrokerError::new(ErrorCode::MessageTooLarge, message));

@@ -1,12 +1,13 @@
 //! Members that copy the input in transactions, with Poll, Write and Commit. However they abort, crash and outstay
-//! their leases, the output must have each record once.
+//! their leases, the output must have each record once. They fetch each next page before they commit, as the packages do.
 
 use std::collections::BTreeMap;
 use std::future::ready;
 
 use highwater_checker::{RecordId, Violation};
 use highwater_client::v1::{
-    CommitRequest, EndTransactionRequest, InitTransactionsRequest, NewRecord, StoredRecord, WriteRequest,
+    CommitRequest, EndTransactionRequest, InitTransactionsRequest, NewRecord, PollResponse, StoredRecord,
+    WriteRequest,
 };
 use highwater_types::ErrorCode;
 use parking_lot::Mutex;
@@ -52,14 +53,22 @@ async fn copy(stub: &Stub<'_>, copies: &Mutex<Copies>, who: String) -> Result<()
     let mut write = WriteRequest { topic: OUTPUT.to_owned(), transaction: started.next, ..Default::default() };
     let mut member = Member::new(stub, &who);
     member.request.manual_commit = true;
+    let mut ahead = None;
     loop {
         if write.token.is_empty() {
             write.token = writers::new_token(stub, &who, OUTPUT).await?;
         }
-        let records = member.poll().await?.0.records;
+        let records = match ahead.take() {
+            Some(PollResponse { records, token, .. }) => {
+                member.request.token = token;
+                records
+            }
+            None => member.poll().await?.0.records,
+        };
         if records.is_empty() {
             continue;
         }
+        let next_page = member.read_ahead().await?;
         write.records = records
             .iter()
             .map(|record| NewRecord { value: record.value.clone(), ..Default::default() })
@@ -90,6 +99,7 @@ async fn copy(stub: &Stub<'_>, copies: &Mutex<Copies>, who: String) -> Result<()
         stub.shared.trace.note(format_args!("{who}: the copies at {places:?} have ended with {end:?}"));
         if end.commit {
             note_copies(&mut copies.lock(), &who, &records, &places)?;
+            ahead = next_page;
         }
     }
 }

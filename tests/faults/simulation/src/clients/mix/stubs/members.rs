@@ -170,6 +170,16 @@ impl<'a> Member<'a> {
         Ok((response, attempt))
     }
 
+    /// Returns the page after the current one, unless the member must first commit and poll.
+    pub(super) async fn read_ahead(&self) -> Result<Option<PollResponse>, Problem> {
+        let request = PollRequest { continues: true, wait_ms: Some(0), ..self.request.clone() };
+        let who = &self.request.client_id;
+        let (response, attempt) = self.stub.call(who, &request).await?;
+        let places = Place::of_all(&response.records);
+        self.stub.shared.trace.note(format_args!("{who}: poll {attempt} read ahead {places:?}"));
+        Ok(response.is_continued.then_some(response))
+    }
+
     pub(super) fn commit_request(&self) -> CommitRequest {
         CommitRequest { group: GROUP.to_owned(), token: self.request.token.clone(), ..Default::default() }
     }
