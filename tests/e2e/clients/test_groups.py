@@ -33,6 +33,19 @@ def test_sigterm_in_a_page_ends_the_member_at_once_and_repeats_no_record(cluster
     assert all(committed == end for committed, end in cluster.committed_offsets(name).values())
 
 
+@pytest.mark.quick
+def test_a_failure_behind_pages_that_were_fetched_ahead_repeats_only_its_record(cluster, client, name, drive, fill):
+    sent = fill(24_000, partitions=3)
+    first = drive(cluster, client, "consume", name, name, LONG_LEASE_MS, 0, 23_000)
+    assert first.error()[0] == "Handler"
+    done = first.lines("processed")
+    second = drive(cluster, client, "consume", name, name, LONG_LEASE_MS, 0)
+    second.wait_for("processed", len(sent) - len(done))
+    # No further record comes, so only the clock can cause this commit.
+    wait_for("all is committed", lambda: all(committed == end for committed, end in cluster.committed_offsets(name).values()))
+    assert_once_and_in_order(done + second.terminate().lines("processed"), sent)
+
+
 def test_a_handler_that_fails_at_record_400_repeats_only_that_record(cluster, client, name, drive, fill):
     sent = fill(450)
     first = drive(cluster, client, "consume", name, name, LONG_LEASE_MS, 0, 400)

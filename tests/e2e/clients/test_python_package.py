@@ -57,6 +57,29 @@ def test_a_cursor_continues_and_a_record_keeps_its_parts(node):
     """)
 
 
+def test_threads_that_send_keep_their_order_and_a_wrong_argument_fails_only_its_own_call(node):
+    run(node, python(), """
+        from concurrent.futures import ThreadPoolExecutor
+        with highwater.connect() as log:
+            log.create_topic("threads")
+            def send_all(key):
+                for number in range(5000):
+                    (log.send if number % 1000 else log.write)("threads", str(number), key=key)
+                for wrong in {"value": [1]}, {"value": "a", "partition": -1}:
+                    try:
+                        log.send("threads", **wrong)
+                    except (TypeError, ValueError):
+                        continue
+                    raise AssertionError(wrong)
+            list(ThreadPoolExecutor().map(send_all, "abc"))
+            log.flush()
+            records = list(log.read("threads"))
+            assert len(records) == 15_000
+            for key in b"a", b"b", b"c":
+                assert [int(record.value) for record in records if record.key == key] == list(range(5000))
+    """)
+
+
 def test_a_history_since_the_latest_record_skips_none(node):
     run(node, python(), """
         with highwater.connect() as log:

@@ -11,14 +11,16 @@ from contextvars import Context
 from functools import wraps
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar, TypeVarTuple
 
-from . import aio
+from . import aio, v1
 from ._errors import Closed
-from ._records import Message, Page, Record, Start
+from ._records import Data, Headers, Message, NewRecord, Page, Record, Start, new_record
+from ._writer import Writer
 
 P = ParamSpec("P")
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 W = TypeVar("W")
+_PLAIN_TYPES = {bytes, str, type(None)}
 
 
 class _Loop(asyncio.SelectorEventLoop):
@@ -62,6 +64,10 @@ class _Thread:
             return future.result()
         finally:
             future.cancel()  # After Ctrl-C.
+
+    def offer(self, writer: Writer, topic: str, record: NewRecord) -> bool:
+        """Returns whether the writer has taken the record without a switch of threads."""
+        return os.getpid() == self._process and writer.offer(topic, record, self._loop)
 
     def iterate(self, items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
         end = object()
@@ -128,6 +134,7 @@ class Consumer(_Wrapper):
     _inner: aio.Consumer
 
     def __iter__(self) -> Iterator[Record]:
+        self._inner._member.takes_single_records = True
         return self._loop(self._inner._member.records)
 
     def pages(self) -> Iterator[list[Record]]:
@@ -168,22 +175,35 @@ class Worker(_Wrapper):
         self._inner.stop()
 
 
-class Transaction(_Wrapper):
-    __doc__ = aio.Transaction.__doc__
-
+class _Writes(_Wrapper):
     write = _blocking(aio.Transaction.write)
-    send = _blocking(aio.Transaction.send)
     flush = _blocking(aio.Transaction.flush)
 
+    def send(
+        self, topic: str, value: Data | None, *, key: Data | None = None, headers: Headers | None = None,
+        partition: int | None = None, timestamp_ms: int | None = None,
+    ) -> None:
+        """Like `write`, but waits only while 32 MiB of records are not stored yet.
 
-class Client(_Wrapper):
+        If the record cannot be stored, a later `send`, `flush` or the end of the client raises its error.
+        """
+        record = new_record(value, key, headers, partition, timestamp_ms)
+        # A wrong argument must fail in its own call. The usual ones are quicker to check than to encode.
+        if type(value) not in _PLAIN_TYPES or type(key) not in _PLAIN_TYPES or partition is not None or timestamp_ms is not None:
+            v1.NewRecord(**record[0])
+        if not self._thread.offer(self._inner._writer, topic, record):
+            self._thread.run(self._inner._send(topic, record))
+
+
+class Transaction(_Writes):
+    __doc__ = aio.Transaction.__doc__
+
+
+class Client(_Writes):
     """A connection to a cluster, which all threads can share. Get one from `connect`."""
 
     _inner: aio.Client
 
-    write = _blocking(aio.Client.write)
-    send = _blocking(aio.Client.send)
-    flush = _blocking(aio.Client.flush)
     consume = _wrapping(aio.Client.consume, Consumer)
     read_pages = _iterating(aio.Client.read_pages)
     history = _blocking(aio.Client.history)

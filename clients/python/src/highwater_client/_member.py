@@ -1,7 +1,10 @@
 """A member of a consumer group: which records of its page are finished, and when it commits them.
 
-It polls with `manual_commit`, so a record is committed only after the program has finished it.
+It polls with `manual_commit`, so a record is committed only after the program has finished it. Each poll continues behind
+the page before, and with a backlog it is sent while the program still works. Commits follow the clock, and not the pages.
+
 Invariant: committed ≤ finished ≤ handed out ≤ the length of the page.
+Invariant: a poll that does not continue is sent only when all finished records are committed, or can no longer be.
 """
 
 import asyncio
@@ -12,7 +15,7 @@ from time import monotonic
 from . import v1
 from ._errors import HighwaterError, InvalidRequest, RecordsLost, TransactionAborted, Unavailable, from_detail
 from ._nodes import Nodes, logger
-from ._records import Record, records_of
+from ._records import Record, record_of, records_of
 from ._stop import Stop
 
 POLL_WAIT_MS = 2000
@@ -21,12 +24,16 @@ _COMMIT_SECONDS = 1.0
 # A join that was given up could be executed after the member has left. Its partitions would then wait for a lease.
 _STOP_GRACE_SECONDS = 0.4
 _LEAVE_SECONDS = 10.0
+# The most that a node returns.
+_BACKLOG_PAGE_RECORDS = 10_000
 _LOST_MEMBER = {"FENCED_MEMBER", "UNKNOWN_MEMBER"}
 
 
 class Member:
     def __init__(self, nodes: Nodes, request: v1.PollRequest, stop: Stop, on_error: Callable[[HighwaterError], object] | None) -> None:
         self.stop = stop
+        # Whether the program sees no pages, so that their size is ours to choose.
+        self.takes_single_records = False
         self._nodes = nodes
         self._request = request
         self._on_error = on_error
@@ -34,26 +41,30 @@ class Member:
         self._commit_at = 0.0
         self._leaving: asyncio.Task[None] | None = None
         self._advancing = asyncio.Lock()
-        self._page: list[Record] = []
+        # They are converted as they are handed out, while the next page is on its way.
+        self._page: list[v1.StoredRecord] = []
         self._committed = self._finished = self._handed_out = 0
+        # The token of the last page that is finished but not committed. It also covers the pages before it.
+        self._uncommitted_token = ""
+        self._next_poll: asyncio.Task[v1.PollResponse] | None = None
 
     def records(self) -> Iterator[Record]:
         """Hands out records until the member has something to tell the group. Asking for the next one finishes a record."""
-        page = self._page
-        while page is self._page and self._finished < len(page) and not self.stop.is_set:
-            self._handed_out = self._finished + 1
-            yield page[self._finished]
+        page, stop = self._page, self.stop
+        while page is self._page and (place := self._finished) < len(page) and not stop.is_set:
+            self._handed_out = place + 1
+            yield record_of(page[place])
             self._finished = self._handed_out
             if monotonic() >= self._commit_at:
                 return
 
     def pages(self) -> Iterator[list[Record]]:
         self._handed_out = len(self._page)
-        yield self._page[self._finished :]
+        yield records_of(self._page[self._finished :])
         self._finished = self._handed_out
 
     async def advance(self) -> bool:
-        """Commits what is finished, and waits until there are records. Returns False after a stop."""
+        """Commits if that is due, and waits until there are records. Returns False after a stop."""
         async with self._advancing:
             if not self.stop.is_set:
                 await self.stop.unless_set(self._advance(), _STOP_GRACE_SECONDS)
@@ -77,6 +88,7 @@ class Member:
         request = self._commit_request(self._handed_out)
         request.transaction.CopyFrom(transaction)
         try:
+            await self._commit_earlier_pages(self._nodes.timeout)
             await self._nodes.call(request)
         except HighwaterError as error:
             if error.code in _LOST_MEMBER:
@@ -92,33 +104,81 @@ class Member:
 
     def _drop_page(self) -> None:
         """The next poll starts at the group's offsets."""
-        self._page = []
+        if next_poll := self._next_poll:
+            next_poll.cancel()
+            # The next poll gets the same error, if it lasts.
+            next_poll.add_done_callback(lambda task: task.cancelled() or task.exception())
+        self._page, self._next_poll = [], None
         self._committed = self._finished = self._handed_out = 0
 
     async def _advance(self) -> None:
-        if self._committed < len(self._page):
-            await self._commit()
-        while self._finished == len(self._page) and not self.stop.is_set:
-            await self._poll()
-        self._commit_at = monotonic() + self._commit_seconds
+        while not self.stop.is_set:
+            if self._finished == len(self._page):
+                await self._turn_page()
+            elif monotonic() >= self._commit_at:
+                await self._commit()
+            else:
+                return
+
+    async def _turn_page(self) -> None:
+        if self._committed < self._finished:
+            self._uncommitted_token, self._committed = self._request.token, self._finished
+        if self._next_poll:
+            polled = await asyncio.shield(self._next_poll)
+        else:
+            if monotonic() >= self._commit_at or not self._page:
+                await self._commit()
+            if not self._page:
+                return await self._poll()
+            polled = await self._continue(self._wait_ms(), self._request.max_records)
+            if not self._uncommitted_token:
+                self._commit_at = monotonic() + self._commit_seconds
+        if polled.is_continued:
+            self._accept(polled)
+        else:
+            self._drop_page()
+
+    def _wait_ms(self) -> int:
+        """A poll must not wait beyond the time of the next commit."""
+        return max(0, int((self._commit_at - monotonic()) * 1000)) if self._uncommitted_token else POLL_WAIT_MS
+
+    async def _continue(self, wait_ms: int, max_records: int) -> v1.PollResponse:
+        request = v1.PollRequest()
+        request.CopyFrom(self._request)
+        request.continues, request.wait_ms, request.max_records = True, wait_ms, max_records
+        polled: v1.PollResponse = await self._nodes.call(request, timeout=math.inf)
+        return polled
 
     async def _commit(self) -> None:
-        request = self._commit_request(self._finished)
-        request.renew = request.abandon
+        """Commits all that is finished. Renews the lease unless a poll follows."""
         try:
-            response: v1.CommitResponse = await self._nodes.call(request, timeout=math.inf)
+            await self._commit_earlier_pages(math.inf)
+            if self._finished < len(self._page):
+                request = self._commit_request(self._finished)
+                request.renew = True
+                response: v1.CommitResponse = await self._nodes.call(request, timeout=math.inf)
+                self._committed = self._finished
+                if response.should_poll:
+                    self._drop_page()
         except HighwaterError as error:
             if error.code not in _LOST_MEMBER:
                 raise
+            self._uncommitted_token = ""
             self._drop_page()
-            return
-        self._committed = self._finished
-        if response.should_poll:
-            self._drop_page()
+        self._commit_at = monotonic() + self._commit_seconds
+
+    async def _commit_earlier_pages(self, timeout: float) -> None:
+        if self._uncommitted_token:
+            await self._nodes.call(v1.CommitRequest(group=self._request.group, token=self._uncommitted_token), timeout=timeout)
+            self._uncommitted_token = ""
 
     async def _poll(self) -> None:
+        assert not self._uncommitted_token
+        self._accept(await self._nodes.call(self._request, timeout=math.inf))
+        self._commit_at = monotonic() + self._commit_seconds
+
+    def _accept(self, polled: v1.PollResponse) -> None:
         self._drop_page()
-        polled: v1.PollResponse = await self._nodes.call(self._request, timeout=math.inf)
         self._request.token = polled.token
         group = self._request.group
         if polled.lease_expired:
@@ -133,7 +193,10 @@ class Member:
                 logger.info("group %s cannot read a partition for now: %s", group, error)
             else:
                 self._report(error)
-        self._page = records_of(polled.records)
+        self._page = list(polled.records)
+        if polled.has_more:
+            size = self._request.max_records or (_BACKLOG_PAGE_RECORDS if self.takes_single_records else 0)
+            self._next_poll = asyncio.create_task(self._continue(0, size))
 
     def _report(self, error: HighwaterError) -> None:
         if not self._on_error:
@@ -145,19 +208,17 @@ class Member:
         async with self._advancing:
             if not self._request.token:
                 return
+        if self._committed < self._finished == len(self._page):
+            self._uncommitted_token, self._committed = self._request.token, self._finished
+        request = self._commit_request(self._finished)
+        request.leave = request.abandon = True
+        self._drop_page()
         try:
             async with asyncio.timeout(_LEAVE_SECONDS + 1):
-                if self._committed < self._finished == len(self._page):
-                    await self._nodes.call(self._commit_request(self._finished), timeout=_LEAVE_SECONDS)
-                    self._drop_page()
-                request = self._commit_request(self._finished)
-                request.leave = request.abandon = True
+                await self._commit_earlier_pages(_LEAVE_SECONDS)
                 await self._nodes.call(request, timeout=_LEAVE_SECONDS)
         except (HighwaterError, TimeoutError) as error:
-            logger.warning(
-                "cannot leave group %s, so up to %d finished records may come again: %r",
-                self._request.group, self._finished - self._committed, error,
-            )
+            logger.warning("cannot leave group %s, so the finished records of the last second may come again: %r", self._request.group, error)
 
     def _commit_request(self, count: int) -> v1.CommitRequest:
         """Commits the first records of the page."""

@@ -136,17 +136,18 @@ def headers_of(headers: Iterable[v1.Header]) -> list[tuple[str, bytes | None]]:
     return [(header.key, header.value if header.HasField("value") else None) for header in headers]
 
 
+def record_of(stored: v1.StoredRecord) -> Record:
+    return Record(
+        stored.topic, stored.partition, stored.offset,
+        stored.key or (b"" if stored.HasField("key") else None),
+        stored.value or (b"" if stored.HasField("value") else None),
+        headers_of(headers) if (headers := stored.headers) else [],
+        stored.timestamp_ms or (0 if stored.HasField("timestamp_ms") else None),
+    )
+
+
 def records_of(records: Iterable[v1.StoredRecord]) -> list[Record]:
-    return [
-        Record(
-            each.topic, each.partition, each.offset,
-            each.key or (b"" if each.HasField("key") else None),
-            each.value or (b"" if each.HasField("value") else None),
-            headers_of(each.headers),
-            each.timestamp_ms or (0 if each.HasField("timestamp_ms") else None),
-        )
-        for each in records
-    ]
+    return list(map(record_of, records))
 
 
 def start_position(start: Start) -> v1.StartPosition:

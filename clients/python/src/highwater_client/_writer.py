@@ -13,15 +13,19 @@ from ._errors import Closed, HighwaterError, InvalidRequest, NotFound, Unavailab
 from ._nodes import Nodes
 from ._records import NewRecord, Written
 
-# Half of a topic's default `max.message.bytes`, which the records of one partition must not exceed together.
-_BATCH_BYTES_MAX = 500_000
-# With many callers, the node stores one batch while the callers of the one before fill the next.
-_BATCH_RECORDS_MAX = 1000
+# A node splits a partition's records into at most five batches, of 1 MiB by default.
+_BATCH_BYTES_MAX = 4_000_000
+# Unless it can, they must not exceed a topic's default `max.message.bytes` together.
+_UNSPLIT_BYTES_MAX = 500_000
 # A batch has one deadline, so it takes no record that would lose more than this part of its timeout.
 _BATCH_AGE_MAX = 0.02
 _WAITING_BYTES_MAX = 32 << 20
 # What a waiting record takes besides its content.
 _RECORD_BYTES = 200
+# Bounds the records of other threads that the event loop has not seen yet.
+_INBOX_BYTES_MAX = 2 << 20
+# A loop that adds records pauses after about a millisecond.
+_PAUSE_AFTER_BYTES = 200_000
 
 
 class _Batch:
@@ -41,6 +45,7 @@ class _Topic:
     def __init__(self, name: str) -> None:
         self.name = name
         self.token = ""
+        self.can_split = False
         self.waiting: deque[_Batch] = deque()
         self.newest: _Batch | None = None
         self.task: asyncio.Task[None] | None = None
@@ -58,6 +63,11 @@ class Writer:
         self._blocked = 0
         self._failure: Exception | None = None
         self._is_closed = False
+        self._batch_bytes_max = _UNSPLIT_BYTES_MAX
+        self._unpaused_bytes = 0
+        # Other threads change only these two. They have no lock, because a signal handler can close the client.
+        self._inbox: deque[tuple[str, NewRecord]] = deque()
+        self._is_inbox_announced = False
 
     def is_used(self) -> bool:
         return bool(self._topics)
@@ -75,17 +85,50 @@ class Writer:
         finally:
             self._blocked -= 1
 
-    def add(self, name: str, record: NewRecord, caller: asyncio.Future[Written] | None) -> None:
+    def add(self, name: str, record: NewRecord, caller: asyncio.Future[Written] | None) -> bool:
+        """Returns whether a caller that does not wait should now let the event loop run."""
+        self._refuse_if_closed()
+        if self._inbox:
+            self._empty_inbox()
+        self._add(name, record, caller, monotonic())
+        self._unpaused_bytes += record[1] + _RECORD_BYTES
+        if self._unpaused_bytes < _PAUSE_AFTER_BYTES:
+            return False
+        self._unpaused_bytes = 0
+        return True
+
+    def offer(self, name: str, record: NewRecord, loop: asyncio.AbstractEventLoop) -> bool:
+        """Takes a record of `send` from another thread without waiting for `loop`, unless that has to decide something.
+
+        The record's fields must be valid, because nobody could be told otherwise.
+        """
+        inbox = self._inbox
+        if type(name) is not str or self._failure or self._is_closed:
+            return False
+        if self.is_full() or len(inbox) * (record[1] + _RECORD_BYTES) > _INBOX_BYTES_MAX:
+            return False
+        inbox.append((name, record))
+        self._refuse_if_closed()
+        if not self._is_inbox_announced:
+            self._is_inbox_announced = True
+            loop.call_soon_threadsafe(self._empty_inbox)
+        return True
+
+    def _empty_inbox(self) -> None:
+        self._is_inbox_announced = False
+        take, now = self._inbox.popleft, monotonic()
+        for _ in range(len(self._inbox)):
+            name, record = take()
+            self._add(name, record, None, now)
+
+    def _refuse_if_closed(self) -> None:
         if self._is_closed:
             raise Closed("the transaction has ended" if self._transaction else "the client is closed")
+
+    def _add(self, name: str, record: NewRecord, caller: asyncio.Future[Written] | None, now: float) -> None:
         topic = self._topics.get(name) or self._topics.setdefault(name, _Topic(name))
         size, batch = record[1] + _RECORD_BYTES, topic.waiting[-1] if topic.waiting else None
-        if (
-            batch is None
-            or batch.bytes + size > _BATCH_BYTES_MAX
-            or len(batch.callers) >= _BATCH_RECORDS_MAX
-            or monotonic() - batch.began > _BATCH_AGE_MAX * self._nodes.timeout
-        ):
+        if batch is None or batch.bytes + size > self._batch_bytes_max or now - batch.began > _BATCH_AGE_MAX * self._nodes.timeout:
             batch = topic.newest = _Batch()
             topic.waiting.append(batch)
             topic.task = topic.task or asyncio.create_task(self._drain(topic))
@@ -101,6 +144,7 @@ class Writer:
             raise failure
 
     async def flush(self) -> None:
+        self._empty_inbox()
         if self._blocked:
             await self.wait_for_room()
         for batch in [topic.newest for topic in self._topics.values() if topic.newest]:
@@ -110,6 +154,7 @@ class Writer:
     def close(self) -> None:
         """Gives up the records that are not stored yet."""
         self._is_closed = True
+        self._empty_inbox()
         self._has_room.set()
         for topic in self._topics.values():
             while topic.waiting:
@@ -152,6 +197,8 @@ class Writer:
                 self._fail(callers, error)
             return
         topic.token = response.token
+        if not any(callers):
+            return
         for caller, place in zip(callers, zip(response.partitions, response.offsets)):
             if caller is not None and not caller.done():
                 caller.set_result(tuple.__new__(Written, place))
@@ -163,8 +210,11 @@ class Writer:
             raise Unavailable("the record was not written, because earlier ones have used up its timeout", "DEADLINE_EXCEEDED")
         is_new = not topic.token
         if is_new:
-            topic.token = (await self._nodes.call(v1.InitWriterRequest(topic=topic.name), timeout=deadline - monotonic())).token
+            begun: v1.InitWriterResponse = await self._nodes.call(v1.InitWriterRequest(topic=topic.name), timeout=deadline - monotonic())
+            topic.token, topic.can_split = begun.token, begun.can_split
+            self._batch_bytes_max = _BATCH_BYTES_MAX if begun.can_split else _UNSPLIT_BYTES_MAX
         request.MergeFrom(v1.WriteRequest(topic=topic.name, token=topic.token, transaction=self._transaction))
+        request.may_split = topic.can_split
         try:
             response: v1.WriteResponse = await self._nodes.call(request, timeout=deadline - monotonic())
         except HighwaterError as error:

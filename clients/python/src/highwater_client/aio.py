@@ -22,7 +22,9 @@ from ._errors import AlreadyExists, HighwaterError, KeyChanged, NotFound
 from ._member import POLL_WAIT_MS, Member
 from ._nodes import MESSAGE_BYTES_MAX, Nodes
 from ._profile import Profile
-from ._records import Data, Headers, History, Message, Page, Record, Start, Written, encoded, new_headers, new_record, start_position
+from ._records import (
+    Data, Headers, History, Message, NewRecord, Page, Record, Start, Written, encoded, new_headers, new_record, start_position,
+)
 from ._stop import Stop
 from ._transactions import TransactionalId
 from ._worker import WorkLoop
@@ -78,11 +80,16 @@ class _Writes:
 
         If the record cannot be stored, a later `send`, `flush` or the end of the client raises its error.
         """
-        record, writer = new_record(value, key, headers, partition, timestamp_ms), self._writer
+        await self._send(topic, new_record(value, key, headers, partition, timestamp_ms))
+
+    async def _send(self, topic: str, record: NewRecord) -> None:
+        writer = self._writer
         writer.raise_failure()
         if writer.is_full():
             await writer.wait_for_room()
-        writer.add(topic, record, None)
+        if writer.add(topic, record, None):
+            # Otherwise, a loop of `send` would keep the requests from leaving until the buffer is full.
+            await asyncio.sleep(0)
 
     async def flush(self) -> None:
         """Waits until all earlier records are stored."""
@@ -139,7 +146,7 @@ class Client(_Writes):
         - `start`: where the group begins in a partition that it has never read.
         - `instance_id`: a name that a restarted process keeps, so that it has its partitions at once after a crash.
         - `lease`: the seconds that one record may take. After a crash, the other members wait this long.
-        - `max_records`: the size of a page. By default 500 records, or 1 MB.
+        - `max_records`: the size of a page. By default, `pages` returns 500 records or 1 MB.
         - `stop_on_signals`: whether SIGINT and SIGTERM call `Consumer.stop`.
         - `on_error`: gets `RecordsLost`, and the errors of single partitions, which otherwise end the loop.
         """
@@ -302,6 +309,7 @@ class Consumer:
         self._members = members
 
     def __aiter__(self) -> AsyncGenerator[Record, None]:
+        self._member.takes_single_records = True
         return self._loop(self._member.records)
 
     def pages(self) -> AsyncGenerator[list[Record], None]:
