@@ -9,6 +9,8 @@ import (
 	"math"
 	"sync/atomic"
 	"time"
+
+	pb "highwater/v1"
 )
 
 // A join that was given up could be executed after the member has left. Its partitions would then wait for a lease.
@@ -25,7 +27,7 @@ type ConsumerOptions struct {
 	// Lease is the time that one record may take. After a crash, the other members wait this long. By default five
 	// minutes.
 	Lease time.Duration
-	// MaxRecords is the size of a page. By default 500 records, or 1 MB.
+	// MaxRecords is the size of a page. By default, RunPages gets 500 records or 1 MB.
 	MaxRecords uint32
 	// OnError gets [ErrRecordsLost] and the errors of single partitions, which otherwise end the loop. The loop goes on
 	// if it returns nil.
@@ -55,16 +57,20 @@ func (c *Client) Consumer(options ConsumerOptions) *Consumer {
 //
 // The handler's context ends [Options.StopTimeout] after that of Run, so that a stop does not interrupt a record.
 func (c *Consumer) Run(ctx context.Context, handler func(context.Context, Record) error) error {
-	return c.run(ctx, 1, func(ctx context.Context, records []Record) error { return handler(ctx, records[0]) })
+	return c.run(ctx, 1, func(ctx context.Context, records []*pb.StoredRecord) error {
+		return handler(ctx, recordOf(records[0]))
+	})
 }
 
 // RunPages is like [Consumer.Run], in pages. A page is finished as a whole, and must take less than the lease.
 func (c *Consumer) RunPages(ctx context.Context, handler func(context.Context, []Record) error) error {
-	return c.run(ctx, math.MaxInt, handler)
+	return c.run(ctx, math.MaxInt, func(ctx context.Context, records []*pb.StoredRecord) error {
+		return handler(ctx, recordsOf(records))
+	})
 }
 
-func (c *Consumer) run(ctx context.Context, count int, handler func(context.Context, []Record) error) error {
-	member := newMember(c.client.nodes, c.options)
+func (c *Consumer) run(ctx context.Context, count int, handler func(context.Context, []*pb.StoredRecord) error) error {
+	member := newMember(c.client.nodes, c.options, count == 1)
 	if !c.member.CompareAndSwap(nil, member) {
 		return newError(ErrInvalidRequest, "the consumer is running already: each goroutine needs its own")
 	}

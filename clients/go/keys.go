@@ -97,13 +97,19 @@ func (c *Client) Append(ctx context.Context, ifUnchanged History, records ...New
 	topic, service := ifUnchanged.Topic, c.nodes.records(c.nodes.timeout)
 	request := &pb.WriteRequest{Topic: topic, ExpectedOffset: &ifUnchanged.NextOffset, PerKey: true}
 	request.Cursor = ifUnchanged.cursor
+	var encoded []byte
 	for _, record := range records {
 		if record.Key != nil && string(record.Key) != ifUnchanged.Key {
 			return Written{}, newError(ErrInvalidRequest, "the history is that of key %q", ifUnchanged.Key)
 		}
 		record.Key = []byte(ifUnchanged.Key)
-		request.Records = append(request.Records, record.encode(ctx))
+		options, err := record.encodeOptions(ctx)
+		if err != nil {
+			return Written{}, err
+		}
+		encoded = record.appendTo(encoded, options)
 	}
+	request.ProtoReflect().SetUnknown(encoded)
 	var hasToken bool
 	if request.Token, hasToken = c.appendTokens.take(topic); !hasToken {
 		begun, err := service.InitWriter(ctx, &pb.InitWriterRequest{Topic: topic})

@@ -29,8 +29,8 @@ const (
 )
 
 var (
-	writeField = fieldOfRequest("write")
-	readField  = fieldOfRequest("read")
+	writeField = fieldOf(&pb.MultiplexRequest{}, "write")
+	readField  = fieldOf(&pb.MultiplexRequest{}, "read")
 )
 
 // A multiplexer is one stream to a node.
@@ -197,6 +197,6 @@ func deliver(answered *pb.MultiplexResponse, response proto.Message) error {
 	return nil
 }
 
-func fieldOfRequest(name string) protowire.Number {
-	return (&pb.MultiplexRequest{}).ProtoReflect().Descriptor().Fields().ByTextName(name).Number()
+func fieldOf(message proto.Message, name string) protowire.Number {
+	return message.ProtoReflect().Descriptor().Fields().ByTextName(name).Number()
 }

@@ -3,14 +3,22 @@
 package highwater
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
 	pb "highwater/v1"
+)
+
+var (
+	recordsField = fieldOf(&pb.WriteRequest{}, "records")
+	keyField     = fieldOf(&pb.NewRecord{}, "key")
+	valueField   = fieldOf(&pb.NewRecord{}, "value")
 )
 
 // Header is a header of a record or a message. Names can repeat.
@@ -81,24 +89,52 @@ func AtTime(moment time.Time) Start {
 	return Start{&pb.StartPosition{Position: &pb.StartPosition_TimestampMs{TimestampMs: moment.UnixMilli()}}}
 }
 
-// encode copies, because a record can still wait for its request after Send or a cancelled Write has returned.
-func (r NewRecord) encode(ctx context.Context) *pb.NewRecord {
-	record := &pb.NewRecord{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value), Headers: newHeaders(ctx, r.Headers)}
-	if r.Partition != nil {
-		record.Partition = new(*r.Partition)
+// encodeOptions returns all fields but the key and the value. Most records have none of them.
+func (r NewRecord) encodeOptions(ctx context.Context) ([]byte, error) {
+	headers := newHeaders(ctx, r.Headers)
+	if headers == nil && r.Partition == nil && r.Timestamp.IsZero() {
+		return nil, nil
 	}
+	options := &pb.NewRecord{Headers: headers, Partition: r.Partition}
 	if !r.Timestamp.IsZero() {
-		record.TimestampMs = new(r.Timestamp.UnixMilli())
+		options.TimestampMs = new(r.Timestamp.UnixMilli())
 	}
-	return record
+	encoded, err := proto.Marshal(options)
+	if err != nil {
+		return nil, newError(ErrInvalidRequest, "cannot encode the record: %v", err)
+	}
+	return encoded, nil
+}
+
+// appendTo adds the record to the encoded fields of a WriteRequest. A message for each record would cost five
+// allocations.
+func (r NewRecord) appendTo(request, options []byte) []byte {
+	size := len(options) + optionalSize(keyField, r.Key) + optionalSize(valueField, r.Value)
+	request = protowire.AppendVarint(protowire.AppendTag(request, recordsField, protowire.BytesType), uint64(size))
+	return append(appendOptional(appendOptional(request, keyField, r.Key), valueField, r.Value), options...)
+}
+
+func optionalSize(field protowire.Number, content []byte) int {
+	if content == nil {
+		return 0
+	}
+	return protowire.SizeTag(field) + protowire.SizeBytes(len(content))
+}
+
+func appendOptional(message []byte, field protowire.Number, content []byte) []byte {
+	if content == nil {
+		return message
+	}
+	return protowire.AppendBytes(protowire.AppendTag(message, field, protowire.BytesType), content)
 }
 
 // newHeaders adds the context's span, unless the caller passes one on.
 func newHeaders(ctx context.Context, headers []Header) (encoded []*pb.Header) {
 	for _, header := range headers {
-		encoded = append(encoded, &pb.Header{Key: header.Name, Value: bytes.Clone(header.Value)})
+		encoded = append(encoded, &pb.Header{Key: header.Name, Value: header.Value})
 	}
-	if !slices.ContainsFunc(headers, func(header Header) bool { return header.Name == "traceparent" }) {
+	isParent := func(header Header) bool { return header.Name == "traceparent" }
+	if trace.SpanContextFromContext(ctx).IsValid() && !slices.ContainsFunc(headers, isParent) {
 		// OpenTelemetry's global propagator does nothing unless the program sets one.
 		carrier := propagation.MapCarrier{}
 		propagation.TraceContext{}.Inject(ctx, carrier)
@@ -127,13 +163,18 @@ func headersOf(encoded []*pb.Header) (headers []Header) {
 func recordsOf(stored []*pb.StoredRecord) []Record {
 	records := make([]Record, len(stored))
 	for place, each := range stored {
-		records[place] = Record{
-			Topic: each.Topic, Partition: each.Partition, Offset: each.Offset,
-			Key: each.Key, Value: each.Value, Headers: headersOf(each.Headers),
-		}
-		if each.TimestampMs != nil {
-			records[place].Timestamp = time.UnixMilli(*each.TimestampMs)
-		}
+		records[place] = recordOf(each)
 	}
 	return records
+}
+
+func recordOf(stored *pb.StoredRecord) Record {
+	record := Record{
+		Topic: stored.Topic, Partition: stored.Partition, Offset: stored.Offset,
+		Key: stored.Key, Value: stored.Value, Headers: headersOf(stored.Headers),
+	}
+	if stored.TimestampMs != nil {
+		record.Timestamp = time.UnixMilli(*stored.TimestampMs)
+	}
+	return record
 }

@@ -11,16 +11,14 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	pb "highwater/v1"
 )
 
 const (
-	// Half of a topic's default max.message.bytes, which the records of one partition must not exceed together.
-	batchBytesMax = 500_000
-	// With many callers, the node stores one batch while the callers of the one before fill the next.
-	batchRecordsMax = 1000
+	// A node splits a partition's records into at most five batches, of 1 MiB by default.
+	batchBytesMax = 4_000_000
+	// Unless it can, they must not exceed a topic's default max.message.bytes together.
+	unsplitBytesMax = 500_000
 	// A batch has one deadline, so it takes no record that would lose more than a fiftieth of its timeout.
 	batchAgeDivisor = 50
 	waitingBytesMax = 32 << 20
@@ -63,19 +61,24 @@ type writer struct {
 	// The first failure that no caller has waited for. In a transaction, it is any failure, and it lasts.
 	failure  error
 	isSealed bool
+	// As the last InitWriter has said.
+	canSplit bool
 }
 
 type topicWriter struct {
 	name string
-	// Only drain uses it.
-	token   string
-	waiting []*batch
+	// Only drain uses these two.
+	token    string
+	maySplit bool
+	waiting  []*batch
 	// Nil unless drain runs.
 	newest *batch
 }
 
 type batch struct {
-	entries []*entry
+	// The records as fields of a WriteRequest.
+	encoded []byte
+	entries []entry
 	bytes   int
 	began   time.Time
 	done    chan struct{}
@@ -83,11 +86,15 @@ type batch struct {
 
 // An entry has its outcome once its batch is done.
 type entry struct {
-	record    *pb.NewRecord
-	isAwaited bool
-	written   Written
-	err       error
+	// Its bytes in the batch. The end is exclusive.
+	start, end int
+	isAwaited  bool
+	written    Written
+	err        error
 }
+
+// Growing the buffers of each batch anew would take more time than filling them.
+var spareBuffers sync.Pool
 
 func newWriter(nodes *nodes, transaction *pb.TransactionHandle) *writer {
 	life, giveUp := context.WithCancel(nodes.life)
@@ -98,14 +105,13 @@ func newWriter(nodes *nodes, transaction *pb.TransactionHandle) *writer {
 }
 
 func (w *writer) write(ctx context.Context, topic string, record NewRecord) (Written, error) {
-	added := &entry{record: record.encode(ctx), isAwaited: true}
-	done, err := w.add(ctx, topic, added)
+	within, place, err := w.add(ctx, topic, record, true)
 	if err != nil {
 		return Written{}, err
 	}
 	select {
-	case <-done:
-		return added.written, added.err
+	case <-within.done:
+		return within.entries[place].written, within.entries[place].err
 	case <-ctx.Done():
 		return Written{}, givenUp(ctx, "the deadline has passed, but the record may still be stored in '%s'", topic)
 	}
@@ -114,7 +120,7 @@ func (w *writer) write(ctx context.Context, topic string, record NewRecord) (Wri
 func (w *writer) send(ctx context.Context, topic string, record NewRecord) error {
 	err := w.takeFailure()
 	if err == nil {
-		_, err = w.add(ctx, topic, &entry{record: record.encode(ctx)})
+		_, _, err = w.add(ctx, topic, record, false)
 	}
 	return err
 }
@@ -156,11 +162,18 @@ func (w *writer) takeFailure() error {
 	return failure
 }
 
-// add waits for room. The channel that it returns is closed when the entry has its outcome.
-func (w *writer) add(ctx context.Context, name string, added *entry) (<-chan struct{}, error) {
-	size := proto.Size(added.record) + recordBytes
+// add waits for room, and copies the record. It returns the record's batch, and its place there.
+func (w *writer) add(ctx context.Context, name string, record NewRecord, isAwaited bool) (*batch, int, error) {
+	options, err := record.encodeOptions(ctx)
+	size := len(record.Key) + len(record.Value) + len(options) + recordBytes
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
+	if err != nil {
+		if w.transaction != nil && w.failure == nil {
+			w.failure = err
+		}
+		return nil, 0, err
+	}
 	for w.bytes >= waitingBytesMax && !w.isSealed && ctx.Err() == nil {
 		hasRoom := w.hasRoom
 		w.mutex.Unlock()
@@ -171,10 +184,10 @@ func (w *writer) add(ctx context.Context, name string, added *entry) (<-chan str
 		w.mutex.Lock()
 	}
 	if w.isSealed {
-		return nil, notWritten()
+		return nil, 0, notWritten()
 	}
 	if ctx.Err() != nil {
-		return nil, givenUp(ctx, "the record was not written, because its deadline has passed")
+		return nil, 0, givenUp(ctx, "the record was not written, because its deadline has passed")
 	}
 	topic := w.topics[name]
 	if topic == nil {
@@ -183,19 +196,35 @@ func (w *writer) add(ctx context.Context, name string, added *entry) (<-chan str
 	}
 	if topic.newest == nil {
 		if err := w.nodes.spawn(func() { w.drain(topic) }); err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 	}
-	last := topic.newest
-	if len(topic.waiting) == 0 || last.bytes+size > batchBytesMax || len(last.entries) >= batchRecordsMax ||
-		time.Since(last.began) > w.nodes.timeout/batchAgeDivisor {
+	last, bytesMax := topic.newest, unsplitBytesMax
+	if w.canSplit {
+		bytesMax = batchBytesMax
+	}
+	if len(topic.waiting) == 0 || last.bytes+size > bytesMax || time.Since(last.began) > w.nodes.timeout/batchAgeDivisor {
+		// A full batch means that the next one will be large too. A small one must not hold a large buffer.
+		isBusy := len(topic.waiting) > 0 && last.bytes+size > bytesMax
 		last = &batch{began: time.Now(), done: make(chan struct{})}
+		if isBusy {
+			last.encoded = largeBuffer()
+		}
 		topic.waiting, topic.newest = append(topic.waiting, last), last
 	}
-	last.entries = append(last.entries, added)
+	start := len(last.encoded)
+	last.encoded = record.appendTo(last.encoded, options)
+	last.entries = append(last.entries, entry{start: start, end: len(last.encoded), isAwaited: isAwaited})
 	last.bytes += size
 	w.bytes += size
-	return last.done, nil
+	return last, len(last.entries) - 1, nil
+}
+
+func largeBuffer() []byte {
+	if spare, ok := spareBuffers.Get().(*[]byte); ok {
+		return (*spare)[:0]
+	}
+	return make([]byte, 0, batchBytesMax)
 }
 
 func (w *writer) drain(topic *topicWriter) {
@@ -205,7 +234,10 @@ func (w *writer) drain(topic *topicWriter) {
 		next := topic.waiting[0]
 		topic.waiting[0], topic.waiting = nil, topic.waiting[1:]
 		w.mutex.Unlock()
-		w.store(topic, next.entries, next.began.Add(w.nodes.timeout))
+		w.store(topic, next.encoded, next.entries, next.began.Add(w.nodes.timeout))
+		if spare := next.encoded; cap(spare) == batchBytesMax {
+			spareBuffers.Put(&spare)
+		}
 		w.mutex.Lock()
 		w.bytes -= next.bytes
 		close(next.done)
@@ -215,20 +247,20 @@ func (w *writer) drain(topic *topicWriter) {
 	topic.newest = nil
 }
 
-func (w *writer) store(topic *topicWriter, entries []*entry, deadline time.Time) {
-	response, err := w.request(topic, entries, deadline)
+func (w *writer) store(topic *topicWriter, encoded []byte, entries []entry, deadline time.Time) {
+	response, err := w.request(topic, encoded[entries[0].start:entries[len(entries)-1].end], deadline)
 	if err == nil {
 		topic.token = response.Token
-		for place, each := range entries {
-			each.written = Written{response.Partitions[place], response.Offsets[place]}
+		for place := range entries {
+			entries[place].written = Written{response.Partitions[place], response.Offsets[place]}
 		}
 		return
 	}
 	// A node checks all records before it writes one. So the others need not fail with one that it refuses.
 	isRefused := errors.Is(err, ErrInvalidRequest) || errors.Is(err, ErrNotFound)
 	if isRefused && topic.token != "" && w.transaction == nil && len(entries) > 1 {
-		w.store(topic, entries[:len(entries)/2], deadline)
-		w.store(topic, entries[len(entries)/2:], deadline)
+		w.store(topic, encoded, entries[:len(entries)/2], deadline)
+		w.store(topic, encoded, entries[len(entries)/2:], deadline)
 		return
 	}
 	if err == context.Canceled {
@@ -238,15 +270,15 @@ func (w *writer) store(topic *topicWriter, entries []*entry, deadline time.Time)
 	topic.token = ""
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
-	for _, each := range entries {
-		each.err = err
+	for place, each := range entries {
+		entries[place].err = err
 		if w.failure == nil && (!each.isAwaited || w.transaction != nil) {
 			w.failure = err
 		}
 	}
 }
 
-func (w *writer) request(topic *topicWriter, entries []*entry, deadline time.Time) (*pb.WriteResponse, error) {
+func (w *writer) request(topic *topicWriter, records []byte, deadline time.Time) (*pb.WriteResponse, error) {
 	if w.life.Err() != nil {
 		return nil, notWritten()
 	}
@@ -264,17 +296,18 @@ func (w *writer) request(topic *topicWriter, entries []*entry, deadline time.Tim
 		if err != nil {
 			return nil, err
 		}
-		topic.token = begun.Token
+		topic.token, topic.maySplit = begun.Token, begun.CanSplit
+		w.mutex.Lock()
+		w.canSplit = begun.CanSplit
+		w.mutex.Unlock()
 	}
-	request := &pb.WriteRequest{Topic: topic.name, Token: topic.token, Transaction: w.transaction}
-	for _, each := range entries {
-		request.Records = append(request.Records, each.record)
-	}
+	request := &pb.WriteRequest{Topic: topic.name, Token: topic.token, Transaction: w.transaction, MaySplit: topic.maySplit}
+	request.ProtoReflect().SetUnknown(records)
 	response, err := w.nodes.records(time.Until(deadline)).Write(w.life, request)
 	if hasCode(err, "UNKNOWN_TOPIC_ID") && !isNew && w.transaction == nil {
 		// The topic was created again.
 		topic.token = ""
-		return w.request(topic, entries, deadline)
+		return w.request(topic, records, deadline)
 	}
 	return response, err
 }
