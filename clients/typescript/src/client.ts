@@ -206,16 +206,17 @@ export class Client extends Writes {
         { ifUnchanged, headers, signal }: Abortable & { ifUnchanged: History; headers?: NewHeaders },
     ): Promise<Written> {
         checkKey(ifUnchanged, topic, key);
-        const shared = { headers: newHeaders(headers) };
-        const records = [values].flat().map((value) => ({ ...newRecord(value, { key }), ...shared }));
+        // An iterator could be read only once.
+        const shared = { key, headers: headers && Symbol.iterator in headers ? [...headers] : headers };
+        const records = [values].flat().map((value) => newRecord(value, shared));
         const { initWriter, write } = RecordService.method;
         const tokens = this.#appendTokens.get(topic) ?? [];
         this.#appendTokens.set(topic, tokens);
         const token = tokens.pop() ?? (await this.#nodes.call(initWriter, { topic }, { signal })).token;
         try {
             const { nextOffset: expectedOffset, version: cursor } = ifUnchanged;
-            const request = { topic, records, token, expectedOffset, perKey: true, cursor };
-            const response = await this.#nodes.call(write, request, { signal });
+            const request = { topic, token, expectedOffset, perKey: true, cursor };
+            const response = await this.#nodes.call(write, request, { signal, encoded: records });
             tokens.push(response.token);
             return { partition: response.partitions.at(-1)!, offset: response.offsets.at(-1)! };
         } catch (error) {

@@ -1,15 +1,21 @@
 // A member of a consumer group: which records of its page are finished, and when it commits them.
 //
-// It polls with `manualCommit`, so a record is committed only after the program has finished it.
+// It polls with `manualCommit`, so a record is committed only after the program has finished it. Each poll continues
+// behind the page before, and with a backlog it is sent while the program still works. Commits follow the clock, and
+// not the pages.
+//
 // Invariant: committed ≤ finished ≤ handed out ≤ the length of the page.
+// Invariant: a poll that does not continue is sent only when all finished records are committed, or can no longer be.
 
+import { setImmediate } from "node:timers/promises";
 import { MESSAGE_BYTES_MAX } from "./connections.js";
 import { Closed, fromDetail, HighwaterError, InvalidRequest, RecordsLost, TransactionAborted } from "./errors.js";
-import type { Nodes } from "./nodes.js";
-import { recordsOf, startPosition, type Start, type StoredRecord } from "./records.js";
+import type { Attempts, Nodes } from "./nodes.js";
+import { startPosition, type Start, type StoredRecord } from "./records.js";
 import { Stop, type Stoppable } from "./stop.js";
-import { RecordService, type TransactionHandle } from "./v1.js";
-import { abortable, shareEventLoop } from "./waiting.js";
+import { RecordService, type PollResponse, type TransactionHandle } from "./v1.js";
+import { abortable, isEventLoopDue, shareEventLoop } from "./waiting.js";
+import { decodePage, type Decoded } from "./wire.js";
 
 const POLL_WAIT_MS = 2000;
 // Bounds the work that a crash repeats.
@@ -17,8 +23,12 @@ const COMMIT_MS = 1000;
 // A join that was given up could be executed after the member has left. Its partitions would then wait for a lease.
 const STOP_GRACE_MS = 400;
 const LEAVE_MS = 10_000;
+// The most that a node returns.
+const BACKLOG_PAGE_RECORDS = 10_000;
 
 const { commit, poll } = RecordService.method;
+
+type Polled = Decoded<PollResponse>;
 
 /** How a process takes part in a group. */
 export interface ConsumeOptions extends Stoppable {
@@ -30,7 +40,7 @@ export interface ConsumeOptions extends Stoppable {
     instanceId?: string;
     /** The time that one record may take, by default five minutes. After a crash, the other members wait this long. */
     leaseMs?: number;
-    /** The size of a page. By default 500 records, or 1 MB. */
+    /** The size of a page. By default, `pages` returns 500 records or 1 MB. */
     maxRecords?: number;
     /** Gets `RecordsLost`, and the errors of single partitions, which otherwise end the loop. */
     onError?: (error: HighwaterError) => unknown;
@@ -64,12 +74,19 @@ export class Member implements Consumer {
     #committed = 0;
     #finished = 0;
     #handedOut = 0;
+    #commitAt = 0;
+    /** The token of the last page that is finished but not committed. It also covers the pages before it. */
+    #uncommittedToken = "";
+    #nextPoll?: { polled: Promise<Polled>; controller: AbortController };
+    /** The size of the pages that are fetched ahead. */
+    #aheadRecords?: number;
 
     constructor(nodes: Nodes, topics: string[], options: ConsumeOptions, running: Set<Member>) {
         const { group, start, instanceId, leaseMs = 300_000, maxRecords } = options;
         this.#nodes = nodes;
         this.#options = options;
         this.#running = running;
+        this.#aheadRecords = maxRecords;
         this.#request = {
             group,
             topics,
@@ -86,6 +103,8 @@ export class Member implements Consumer {
     }
 
     [Symbol.asyncIterator](): AsyncIterator<StoredRecord> {
+        // The program sees no pages, so their size is ours to choose.
+        this.#aheadRecords ||= BACKLOG_PAGE_RECORDS;
         return this.#loop(() => this.#page[this.#handedOut++]);
     }
 
@@ -120,6 +139,7 @@ export class Member implements Consumer {
         if (this.#handedOut === this.#committed) return false;
         const request = { ...this.#commitRequest(this.#handedOut), transaction };
         try {
+            await this.#commitEarlierPages({ signal });
             await this.#nodes.call(commit, request, { signal });
             return true;
         } catch (error) {
@@ -139,14 +159,14 @@ export class Member implements Consumer {
         this.#running.add(this);
         const forget = this.#stop.listen(this.#options);
         try {
-            for (let commitAt = 0; !this.#stop.isSet; await shareEventLoop()) {
-                if (this.#finished === this.#page.length || performance.now() >= commitAt) {
+            while (!this.#stop.isSet) {
+                if (this.#finished === this.#page.length || this.#isCommitDue) {
                     await (this.#advancing = this.#stop.unlessSet(STOP_GRACE_MS, (signal) => this.#advance(signal)));
                     if (this.#stop.isSet) break;
-                    commitAt = performance.now() + Math.min(COMMIT_MS, this.#request.leaseMs / 4);
                 }
                 yield handOut();
                 this.#finished = this.#handedOut;
+                if (isEventLoopDue()) await shareEventLoop();
             }
         } finally {
             await this.leave().finally(forget);
@@ -154,37 +174,94 @@ export class Member implements Consumer {
         }
     }
 
+    get #isCommitDue(): boolean {
+        return performance.now() >= this.#commitAt;
+    }
+
+    #scheduleCommit(): void {
+        this.#commitAt = performance.now() + Math.min(COMMIT_MS, this.#request.leaseMs / 4);
+    }
+
     /** The next poll starts at the group's offsets. */
     #dropPage(): void {
+        this.#nextPoll?.controller.abort();
+        this.#nextPoll = undefined;
         this.#page = [];
         this.#committed = this.#finished = this.#handedOut = 0;
     }
 
-    /** Commits what is finished, and waits until there are records. */
-    async #advance(signal: AbortSignal): Promise<void> {
-        if (this.#committed < this.#page.length) await this.#commit(signal);
-        while (this.#finished === this.#page.length && !this.#stop.isSet) await this.#poll(signal);
+    #noteFinishedPage(): void {
+        if (this.#committed === this.#finished || this.#finished < this.#page.length) return;
+        this.#uncommittedToken = this.#request.token;
+        this.#committed = this.#finished;
     }
 
-    async #commit(signal: AbortSignal): Promise<void> {
-        const request = this.#commitRequest(this.#finished);
-        try {
-            const response = await this.#nodes.call(
-                commit,
-                { ...request, renew: request.abandon },
-                { timeoutMs: Infinity, signal },
-            );
-            this.#committed = this.#finished;
-            if (response.shouldPoll) this.#dropPage();
-        } catch (error) {
-            if (!isLostMember(error)) throw error;
-            this.#dropPage();
+    /** Commits if that is due, and waits until there are records. */
+    async #advance(signal: AbortSignal): Promise<void> {
+        while (!this.#stop.isSet) {
+            if (this.#finished === this.#page.length) await this.#turnPage(signal);
+            else if (this.#isCommitDue) await this.#commit(signal);
+            else return;
         }
     }
 
-    async #poll(signal: AbortSignal): Promise<void> {
+    async #turnPage(signal: AbortSignal): Promise<void> {
+        this.#noteFinishedPage();
+        let polled: Polled;
+        let continues = true;
+        if (this.#nextPoll) {
+            polled = await abortable(this.#nextPoll.polled, signal);
+            // Its call has ended, so there is nothing to abort.
+            this.#nextPoll = undefined;
+        } else {
+            if (this.#isCommitDue || !this.#page.length) await this.#commit(signal);
+            continues = this.#page.length > 0;
+            // The poll must not wait beyond the time of the next commit.
+            const untilCommitMs = Math.max(0, Math.ceil(this.#commitAt - performance.now()));
+            polled = await this.#poll(
+                { continues, waitMs: this.#uncommittedToken ? untilCommitMs : POLL_WAIT_MS },
+                signal,
+            );
+            if (!this.#uncommittedToken) this.#scheduleCommit();
+        }
         this.#dropPage();
-        const polled = await this.#nodes.call(poll, this.#request, { timeoutMs: Infinity, signal });
+        if (!continues || polled.response.isContinued) await this.#accept(polled, signal);
+    }
+
+    /** Commits all that is finished. Renews the lease unless a poll follows. */
+    async #commit(signal: AbortSignal): Promise<void> {
+        const attempts = { timeoutMs: Infinity, signal };
+        try {
+            await this.#commitEarlierPages(attempts);
+            if (this.#finished < this.#page.length) {
+                const request = { ...this.#commitRequest(this.#finished), renew: true };
+                const { shouldPoll } = await this.#nodes.call(commit, request, attempts);
+                this.#committed = this.#finished;
+                if (shouldPoll) this.#dropPage();
+            }
+        } catch (error) {
+            if (!isLostMember(error)) throw error;
+            this.#uncommittedToken = "";
+            this.#dropPage();
+        }
+        this.#scheduleCommit();
+    }
+
+    async #commitEarlierPages(attempts: Attempts): Promise<void> {
+        if (!this.#uncommittedToken) return;
+        await this.#nodes.call(commit, { group: this.#request.group, token: this.#uncommittedToken }, attempts);
+        this.#uncommittedToken = "";
+    }
+
+    async #poll(
+        fields: { continues: boolean; waitMs: number; maxRecords?: number },
+        signal: AbortSignal,
+    ): Promise<Polled> {
+        const request = { ...this.#request, ...fields };
+        return decodePage(poll.output, await this.#nodes.callForBytes(poll, request, { timeoutMs: Infinity, signal }));
+    }
+
+    async #accept({ records, response: polled }: Polled, signal: AbortSignal): Promise<void> {
         this.#request.token = polled.token;
         const { group, onError } = this.#options;
         if (polled.leaseExpired) {
@@ -204,25 +281,35 @@ export class Member implements Consumer {
             // It may close the client, which waits for this poll. The signal then ends the wait.
             await abortable(Promise.resolve(onError(error)), signal);
         }
-        this.#page = recordsOf(polled.records);
+        if (polled.hasMore) await this.#pollAhead();
+        this.#page = records();
+    }
+
+    /** Returns when the request has left, so that the node works while this process does. */
+    async #pollAhead(): Promise<void> {
+        const controller = new AbortController();
+        const ahead = this.#poll({ continues: true, waitMs: 0, maxRecords: this.#aheadRecords }, controller.signal);
+        this.#nextPoll = { polled: ahead, controller };
+        // If the page is dropped, the next poll gets an error that lasts.
+        ahead.catch(() => {});
+        await setImmediate();
     }
 
     async #leave(): Promise<void> {
         if (!this.#request.token) return;
         const deadline = performance.now() + LEAVE_MS;
         const inTime = () => ({ timeoutMs: deadline - performance.now() });
+        // A whole page gets a call of its own, because the call that leaves commits only the offsets that it names.
+        this.#noteFinishedPage();
+        const request = { ...this.#commitRequest(this.#finished), leave: true, abandon: true };
+        this.#dropPage();
         try {
-            // A whole page gets a call of its own, because the call that leaves commits only the offsets that it names.
-            if (this.#committed < this.#finished && this.#finished === this.#page.length) {
-                await this.#nodes.call(commit, this.#commitRequest(this.#finished), inTime());
-                this.#dropPage();
-            }
-            const request = { ...this.#commitRequest(this.#finished), leave: true, abandon: true };
+            await this.#commitEarlierPages(inTime());
             await this.#nodes.call(commit, request, inTime());
         } catch (error) {
-            const [{ group }, count] = [this.#request, this.#finished - this.#committed];
+            const { group } = this.#request;
             this.#nodes.warn(
-                `cannot leave group ${group}, so up to ${count} finished records may come again: ${error}`,
+                `cannot leave group ${group}, so the finished records of the last second may come again: ${error}`,
             );
         }
     }

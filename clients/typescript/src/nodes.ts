@@ -30,6 +30,8 @@ export interface Attempts extends Abortable {
     timeoutMs?: number;
     attemptMs?: number;
     over?: Connections;
+    /** Further fields of the request, which are encoded already. */
+    encoded?: Uint8Array[];
 }
 
 export class Nodes {
@@ -69,9 +71,19 @@ export class Nodes {
     async call<I extends DescMessage, O extends DescMessage>(
         method: Method<I, O>,
         request: MessageInitShape<I>,
-        { timeoutMs = this.timeoutMs, attemptMs = ATTEMPT_MS, over = this.connections, signal }: Attempts = {},
+        attempts?: Attempts,
     ): Promise<MessageShape<O>> {
-        const payload = toBinary<I>(method.input, create<I>(method.input, request));
+        return fromBinary<O>(method.output, await this.callForBytes(method, request, attempts));
+    }
+
+    /** Like `call`, for a caller that decodes the response itself. */
+    async callForBytes<I extends DescMessage, O extends DescMessage>(
+        method: Method<I, O>,
+        request: MessageInitShape<I>,
+        { timeoutMs = this.timeoutMs, attemptMs = ATTEMPT_MS, over = this.connections, signal, encoded }: Attempts = {},
+    ): Promise<Buffer> {
+        const fields = toBinary<I>(method.input, create<I>(method.input, request));
+        const payload = encoded ? Buffer.concat([fields, ...encoded]) : fields;
         const began = performance.now();
         const { waitMs = 0, maxWaitMs = 0 } = request as { waitMs?: number; maxWaitMs?: number };
         const extraMs = waitMs + maxWaitMs + payload.length / BYTES_PER_MS_MIN;
@@ -83,14 +95,7 @@ export class Nodes {
             const isCutShort = leftMs() < attemptMs;
             try {
                 if (!this.#isTrusted) await this.#verify(address, signal);
-                const response = await over.call(
-                    address,
-                    method,
-                    payload,
-                    Math.min(attemptMs + extraMs, leftMs()),
-                    signal,
-                );
-                return fromBinary<O>(method.output, response);
+                return await over.call(address, method, payload, Math.min(attemptMs + extraMs, leftMs()), signal);
             } catch (error) {
                 if (!(error instanceof Unavailable) || signal?.aborted) throw error;
                 // The timeout of a last, short attempt would hide the cause.

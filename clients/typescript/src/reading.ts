@@ -4,9 +4,10 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 import { Connections, MESSAGE_BYTES_MAX } from "./connections.js";
 import { fromDetail, Unavailable } from "./errors.js";
 import type { Attempts, Nodes } from "./nodes.js";
-import { isErasure, recordsOf, startPosition, type Start, type StoredRecord } from "./records.js";
+import { isErasure, startPosition, type Start, type StoredRecord } from "./records.js";
 import { RecordService, type ReadRequestSchema, type ReadResponse } from "./v1.js";
 import { onAbort, shareEventLoop, type Abortable } from "./waiting.js";
+import { decodePage, type Decoded } from "./wire.js";
 
 const WAIT_MS = 2000;
 // The abort of a transaction wakes no reader.
@@ -61,10 +62,14 @@ export async function* pages(nodes: Nodes, topic: string, options: ReadOptions):
     const request: Request = { topic, start: startPosition(start), cursor, partitions: [...partitions] };
     try {
         for (let isLast = false; !isLast; request.waitMs = follow ? WAIT_MS : 0) {
-            const response = await nextPage(nodes, request, { timeoutMs: follow ? Infinity : undefined, signal });
+            const page = await nextPage(nodes, request, {
+                timeoutMs: follow ? Infinity : undefined,
+                signal,
+            });
+            const { response } = page;
+            const records = page.records();
             isLast = response.isAtEnd && !follow;
-            if (response.records.length || isLast)
-                yield { records: recordsOf(response.records), cursor: response.cursor };
+            if (records.length || isLast) yield { records, cursor: response.cursor };
         }
     } catch (error) {
         if (!(follow && signal?.aborted)) throw error;
@@ -94,8 +99,8 @@ export async function history(
     const found = since?.cursor ? [...since.records] : [];
     const deadline = performance.now() + nodes.timeoutMs;
     for (;;) {
-        const response = await nextPage(nodes, request, { signal });
-        for (const record of recordsOf(response.records)) {
+        const { records, response } = await nextPage(nodes, request, { signal });
+        for (const record of records()) {
             if (isErasure(record)) found.length = 0;
             else found.push(record);
         }
@@ -132,7 +137,7 @@ export async function* watch(
     const close = () => connections.forEach((each) => each.close());
     const forget = onAbort([signal, nodes.connections.closed], close);
     // A key is read again only after its records are handed out, so it has at most one page in memory.
-    const answered: { request: Request; over: Connections; response: Promise<ReadResponse> }[] = [];
+    const answered: { request: Request; over: Connections; response: Promise<Decoded<ReadResponse>> }[] = [];
     let wake = () => {};
     const read = (request: Request, over: Connections) => {
         const response = nextPage(nodes, request, { timeoutMs: Infinity, over });
@@ -150,7 +155,7 @@ export async function* watch(
         while (keys.length) {
             if (!answered.length) await new Promise<void>((resolve) => (wake = resolve));
             const { request, over, response } = answered.shift()!;
-            for (const record of recordsOf((await response).records)) {
+            for (const record of (await response).records()) {
                 await shareEventLoop();
                 over.closed.throwIfAborted();
                 yield record;
@@ -166,11 +171,12 @@ export async function* watch(
 }
 
 /** Moves the request's cursor. */
-async function nextPage(nodes: Nodes, request: Request, attempts: Attempts): Promise<ReadResponse> {
+async function nextPage(nodes: Nodes, request: Request, attempts: Attempts): Promise<Decoded<ReadResponse>> {
     request.maxMessageBytes = MESSAGE_BYTES_MAX;
-    const response = await nodes.call(RecordService.method.read, request, attempts);
+    const { read } = RecordService.method;
+    const { records, response } = decodePage(read.output, await nodes.callForBytes(read, request, attempts));
     const lasting = response.errors.find(({ retriable }) => !retriable);
     if (lasting) throw fromDetail(lasting);
     request.cursor = response.cursor;
-    return response;
+    return { records, response };
 }

@@ -3,6 +3,7 @@
 import { create } from "@bufbuild/protobuf";
 import { view } from "./connections.js";
 import * as v1 from "./v1.js";
+import { encodeRecord } from "./wire.js";
 
 /** A key or a value. Text is stored as UTF-8. Bytes are copied, so the caller can reuse them at once. */
 export type Data = string | Uint8Array;
@@ -65,21 +66,27 @@ export function textHeaders({ headers }: { headers: Headers }): Record<string, s
 
 /** @internal */
 export function encoded(data: Data): Buffer {
-    if (typeof data === "string" || data instanceof Uint8Array) return Buffer.from(data);
+    return Buffer.from(checked(data));
+}
+
+function checked(data: Data): Data {
+    if (typeof data === "string" || data instanceof Uint8Array) return data;
     throw new TypeError(`a key or a value must be a string or a Uint8Array, but is of type ${typeof data}`);
 }
 
-/** Checks all that could keep the record's whole request from being encoded. @internal */
-export function newRecord(value: Data | null, { key, headers, partition, timestampMs }: RecordOptions): v1.NewRecord {
+/** Returns an element of the field `records` of a `WriteRequest`. @internal */
+export function newRecord(value: Data | null, { key, headers, partition, timestampMs }: RecordOptions): Buffer {
     if (partition !== undefined && partition >>> 0 !== partition) throw new RangeError(`${partition} is no partition`);
     if (!Number.isSafeInteger(timestampMs ?? 0)) throw new RangeError(`${timestampMs} is no time in milliseconds`);
-    return create(v1.NewRecordSchema, {
-        key: key === undefined || key === null ? undefined : encoded(key),
-        value: value === null ? undefined : encoded(value),
-        headers: newHeaders(headers),
-        partition,
-        timestampMs: timestampMs === undefined ? undefined : BigInt(timestampMs),
-    });
+    return encodeRecord(
+        key === undefined || key === null ? null : checked(key),
+        value === null ? null : checked(value),
+        {
+            headers: newHeaders(headers),
+            partition,
+            timestampMs: timestampMs === undefined ? undefined : BigInt(timestampMs),
+        },
+    );
 }
 
 /** Adds the current span, unless the caller passes one on. @internal */
@@ -98,19 +105,6 @@ export function newHeaders(headers: NewHeaders = []): v1.Header[] {
 /** @internal */
 export function headersOf(headers: v1.Header[]): Headers {
     return headers.map(({ key, value }) => [key, value ? view(value) : null]);
-}
-
-/** @internal */
-export function recordsOf(records: v1.StoredRecord[]): StoredRecord[] {
-    return records.map(({ topic, partition, offset, key, value, headers, timestampMs }) => ({
-        topic,
-        partition,
-        offset,
-        key: key ? view(key) : null,
-        value: value ? view(value) : null,
-        headers: headersOf(headers),
-        timestampMs: timestampMs === undefined ? null : Number(timestampMs),
-    }));
 }
 
 /** A number is refused, because it may be an offset that has lost precision, or a time. @internal */

@@ -60,9 +60,13 @@ export function sleep(ms: number, ...signals: (AbortSignal | undefined)[]): Prom
     });
 }
 
+export function isEventLoopDue(): boolean {
+    return performance.now() >= turnAt + BUSY_MS_MAX;
+}
+
 /** Lets sockets, timers and signal handlers run, if it is time. Awaiting a settled promise does not do that. */
 export async function shareEventLoop(): Promise<void> {
-    if (performance.now() < turnAt + BUSY_MS_MAX) return;
+    if (!isEventLoopDue()) return;
     // The first can come before the event loop has looked for input.
     await setImmediate();
     await setImmediate();

@@ -7,22 +7,21 @@ import { setImmediate } from "node:timers/promises";
 import { Closed, HighwaterError, InvalidRequest, NotFound, Unavailable } from "./errors.js";
 import type { Nodes } from "./nodes.js";
 import type { Written } from "./records.js";
-import { RecordService, type NewRecord, type TransactionHandle, type WriteResponse } from "./v1.js";
+import { RecordService, type TransactionHandle, type WriteResponse } from "./v1.js";
 import { abortable, shareEventLoop } from "./waiting.js";
 
-// Half of a topic's default `max.message.bytes`, which the records of one partition must not exceed together.
-const BATCH_BYTES_MAX = 500_000;
-// With many callers, the node stores one batch while the callers of the one before fill the next.
-const BATCH_RECORDS_MAX = 1000;
+// A node splits a partition's records into at most five batches, of 1 MiB by default.
+const BATCH_BYTES_MAX = 4_000_000;
+// Unless it can, they must not exceed a topic's default `max.message.bytes` together.
+const UNSPLIT_BYTES_MAX = 500_000;
 // A batch has one deadline, so it takes no record that would lose more than this part of its timeout.
 const BATCH_AGE_MAX = 0.02;
 const WAITING_BYTES_MAX = 32 << 20;
-// What a waiting record or a header takes besides its content.
+// What a waiting record takes besides its content.
 const RECORD_BYTES = 200;
-const HEADER_BYTES = 20;
 
 interface Entry {
-    record: NewRecord;
+    record: Buffer;
     bytes: number;
     /** Absent for a record of `send`. */
     caller?: { resolve(place: Written): void; reject(error: unknown): void };
@@ -37,6 +36,7 @@ class Batch {
 
 class Topic {
     token = "";
+    maySplit = false;
     /** The last batch that is not sent yet. */
     newest?: Batch;
     /** Resolves when all batches so far are stored or have failed. */
@@ -51,6 +51,7 @@ export class Writer {
     readonly #topics = new Map<string, Topic>();
     readonly #closing = new AbortController();
     #hasEnded = false;
+    #batchBytesMax = UNSPLIT_BYTES_MAX;
     #bytes = 0;
     /** The calls of `send` that wait for room. */
     readonly #blocked = new Set<() => void>();
@@ -65,7 +66,7 @@ export class Writer {
         return this.#topics.size > 0;
     }
 
-    async write(topic: string, record: NewRecord, signal?: AbortSignal): Promise<Written> {
+    async write(topic: string, record: Buffer, signal?: AbortSignal): Promise<Written> {
         signal?.throwIfAborted();
         let withdraw: (() => void) | undefined;
         const stored = new Promise<Written>(
@@ -80,7 +81,7 @@ export class Writer {
     }
 
     /** Waits after it has added the record, which is in memory anyway. So records keep the order of their calls. */
-    async send(topic: string, record: NewRecord, signal?: AbortSignal): Promise<void> {
+    async send(topic: string, record: Buffer, signal?: AbortSignal): Promise<void> {
         signal?.throwIfAborted();
         this.#throwFailure();
         const withdraw = this.#add(topic, record);
@@ -121,11 +122,11 @@ export class Writer {
     }
 
     /** Returns a function that takes the record back, unless it is on its way or a part of a transaction. */
-    #add(name: string, record: NewRecord, caller?: Entry["caller"]): () => void {
+    #add(name: string, record: Buffer, caller?: Entry["caller"]): () => void {
         if (this.#hasEnded) throw new Closed(this.#transaction ? "the transaction has ended" : "the client is closed");
         const topic = this.#topics.get(name) ?? new Topic(name);
         this.#topics.set(name, topic);
-        const entry = { record, bytes: sizeOf(record), caller };
+        const entry = { record, bytes: RECORD_BYTES + record.length, caller };
         const batch = this.#batchFor(topic, entry.bytes);
         batch.entries.add(entry);
         this.#count(batch, entry.bytes);
@@ -137,7 +138,7 @@ export class Writer {
     #batchFor(topic: Topic, bytes: number): Batch {
         const last = topic.newest;
         const isYoung = last && performance.now() - last.began <= BATCH_AGE_MAX * this.#nodes.timeoutMs;
-        if (isYoung && last.bytes + bytes <= BATCH_BYTES_MAX && last.entries.size < BATCH_RECORDS_MAX) return last;
+        if (isYoung && last.bytes + bytes <= this.#batchBytesMax) return last;
         const batch = (topic.newest = new Batch());
         topic.done = topic.done.then(async () => {
             // The callers of the previous batch, and all others in this turn of the event loop, can still join.
@@ -191,11 +192,19 @@ export class Writer {
         const { initWriter, write } = RecordService.method;
         const inTime = () => ({ timeoutMs: deadline - performance.now(), signal });
         const isNew = !topic.token;
-        if (isNew) topic.token = (await this.#nodes.call(initWriter, { topic: topic.name }, inTime())).token;
-        const records = entries.map(({ record }) => record);
+        if (isNew) {
+            const { token, canSplit } = await this.#nodes.call(initWriter, { topic: topic.name }, inTime());
+            topic.token = token;
+            topic.maySplit = canSplit;
+            this.#batchBytesMax = canSplit ? BATCH_BYTES_MAX : UNSPLIT_BYTES_MAX;
+        }
+        const { name, token, maySplit } = topic;
         try {
-            const request = { topic: topic.name, records, token: topic.token, transaction: this.#transaction };
-            return await this.#nodes.call(write, request, inTime());
+            const request = { topic: name, token, maySplit, transaction: this.#transaction };
+            return await this.#nodes.call(write, request, {
+                ...inTime(),
+                encoded: entries.map(({ record }) => record),
+            });
         } catch (error) {
             const isCreatedAgain = error instanceof HighwaterError && error.code === "UNKNOWN_TOPIC_ID";
             if (!isCreatedAgain || isNew || this.#transaction) throw error;
@@ -203,10 +212,4 @@ export class Writer {
             return this.#request(topic, entries, deadline);
         }
     }
-}
-
-function sizeOf({ key, value, headers }: NewRecord): number {
-    let bytes = RECORD_BYTES + (key?.length ?? 0) + (value?.length ?? 0);
-    for (const header of headers) bytes += HEADER_BYTES + Buffer.byteLength(header.key) + (header.value?.length ?? 0);
-    return bytes;
 }
