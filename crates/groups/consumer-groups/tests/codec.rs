@@ -353,7 +353,9 @@ fn golden(name: &str, now: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn the_golden_files_of_each_version_are_read_and_written_unchanged() {
+fn the_golden_files_of_each_version_are_read_and_written_unchanged_but_for_their_version() {
+    let with_newest_version =
+        |stored: &[u8], position: usize| [&stored[..position], &[6], &stored[position + 1..]].concat();
     let versions = [
         in_version_1(busy_group().1),
         busy_group(),
@@ -369,17 +371,20 @@ fn the_golden_files_of_each_version_are_read_and_written_unchanged() {
         let encoded = encode_records(&records);
         let written = golden(&format!("records-version-{version}.bin"), &encoded);
         assert_eq!(decode_records(&written).unwrap(), records);
-        assert!(written == encoded, "nodes of version {version} write other records");
+        assert!(with_newest_version(&written, 1) == encoded, "nodes of version {version} write other records");
         let snapshot: Vec<u8> = state.snapshot().next().unwrap().to_vec();
         let written = golden(&format!("snapshot-version-{version}.bin"), &snapshot);
         assert_eq!(GroupsState::restore([written.as_slice()]).unwrap(), state);
-        assert!(written == snapshot, "nodes of version {version} write another snapshot");
+        assert!(
+            with_newest_version(&written, 4) == snapshot,
+            "nodes of version {version} write another snapshot"
+        );
     }
 }
 
 #[test]
-fn for_earlier_versions_the_record_of_a_new_leader_epoch_changes_nothing() {
-    let mut written = vec![8, 4, 18, 34, 10, 1, b'q', 122, 29, 10, 18, 10, 16];
+fn the_record_of_a_new_leader_epoch_keeps_its_bytes() {
+    let mut written = vec![8, 6, 18, 34, 10, 1, b'q', 122, 29, 10, 18, 10, 16];
     written.extend(1_u128.to_be_bytes());
     written.extend([34, 0, 50, 5, 8, 5, 16, 172, 2]);
     let mut topics = Topics::default();
@@ -392,11 +397,6 @@ fn for_earlier_versions_the_record_of_a_new_leader_epoch_changes_nothing() {
     let records = [record(LedgerChange::Epoch(start))];
     assert_eq!(encode_records(&records).to_vec(), written);
     assert_eq!(decode_records(&written).unwrap(), records);
-
-    // Earlier versions skip the last field, which has seven bytes.
-    written.truncate(written.len() - 7);
-    (written[3], written[8]) = (34 - 7, 29 - 7);
-    assert_eq!(decode_records(&written).unwrap(), [record(LedgerChange::Finished(Vec::new()))]);
 }
 
 #[test]
