@@ -111,19 +111,3 @@ pub(crate) fn escape(text: &[u8]) -> Option<(char, usize)> {
     };
     Some((character, 2))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn json_within_a_string_counts_as_one_value() {
-        assert_eq!(count_values(br#"["{\"a\":[1,2]}\\", 3]"#), 2);
-    }
-
-    #[test]
-    fn escapes_become_their_characters_and_other_backslashes_stay() {
-        let text = br#"M\u00FCller \ud83e\udd80 a\/b \"c\" \\n C:\dir \ud83e \u12 \"#;
-        assert_eq!(*unescaped(text), *r#"Müller 🦀 a/b "c" \n C:\dir \ud83e \u12 \"#.as_bytes());
-    }
-}

@@ -6,6 +6,7 @@ mod avro_limits;
 mod calls;
 mod json_schema_generated;
 mod json_schema_limits;
+mod json_text;
 mod protobuf;
 mod respellings;
 mod scenarios;
