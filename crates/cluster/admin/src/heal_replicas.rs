@@ -84,7 +84,9 @@ impl Admin {
             reports.image.partition(id).into_iter().flat_map(|record| record.holders()).collect();
         let (damaged, others): (Vec<NodeId>, Vec<NodeId>) =
             holders.iter().partition(|node| reports.is_damaged(id, **node));
-        if !holders.iter().all(|node| reports.answers(*node)) || damaged.len() * 2 <= holders.len() {
+        // A repair asks only reachable nodes. Right after this node's start, others can answer before they count as such.
+        let can_be_asked = |node: &NodeId| reports.answers(*node) && self.cluster.is_reachable(*node);
+        if !holders.iter().all(can_be_asked) || damaged.len() * 2 <= holders.len() {
             return false;
         }
         // A node that has started since the last attempt may have the batch.
