@@ -1,10 +1,8 @@
 //! Checks whether Highwater has kept its guarantees, based on what its clients observed.
 //!
 //! `highwater tour` and the crash, chaos and simulation tests use this crate. A [`History`] tracks which
-//! records were sent, acknowledged, rejected and read. A [`GroupHistory`] tracks the assignments, processed
-//! records and commits of a consumer group. A [`QueueHistory`] tracks the messages of a queue and its workers, a
-//! [`TableHistory`] the keys of a compacted topic, a [`KeyHistory`] the calls on single keys of a keyed topic, and a
-//! [`TransactionHistory`] the outcomes of transactions. Together, they detect violations of these guarantees:
+//! records were sent, acknowledged, rejected and read. The histories of groups, queues, keys and transactions, which only
+//! tests need, are in `tests/support/histories`. Together, they detect violations of these guarantees:
 //!
 //! | guarantee | violation |
 //! | --- | --- |
@@ -31,21 +29,12 @@
 //!
 //! This crate performs no I/O and has no clock. It trusts neither the cluster nor the client.
 
-mod group;
 mod history;
-mod key;
 mod offset_set;
-mod queue;
 mod record_id;
 mod report;
-mod table;
-mod transaction;
 
-pub use group::{GroupHistory, GroupStats, GroupViolation};
 pub use history::{Floor, History, ReadBatch, Reader, RecordStats};
-pub use key::{Cleanup, KeyHistory, KeyRead, KeyRecord, Moment};
-pub use queue::{Delivery, KnownLength, MessageOutcome, QueueHistory, QueueStats, QueueViolation};
+pub use offset_set::OffsetSet;
 pub use record_id::RecordId;
 pub use report::{Report, Violation};
-pub use table::{TableHistory, TableRecord};
-pub use transaction::{TransactionHistory, TransactionOutcome, TransactionRecord};

@@ -6,11 +6,11 @@ use highwater_types::Offset;
 
 /// Maps the start of each range (inclusive) to its end (exclusive). Adjacent ranges are merged.
 #[derive(Debug, Default)]
-pub(crate) struct OffsetSet(BTreeMap<Offset, Offset>);
+pub struct OffsetSet(BTreeMap<Offset, Offset>);
 
 impl OffsetSet {
     /// Adds the offsets from `first` (inclusive) to `next` (exclusive). Returns how many of them were new.
-    pub(crate) fn add(&mut self, first: Offset, next: Offset) -> u64 {
+    pub fn add(&mut self, first: Offset, next: Offset) -> u64 {
         let (mut from, mut to, mut known) = (first, next, 0);
         // Start with the last range that could overlap or touch the new one, and iterate backward.
         while let Some((start, end)) = self.0.range(..=to).next_back().map(|(start, end)| (*start, *end)) {
@@ -28,11 +28,12 @@ impl OffsetSet {
     }
 
     /// Returns the offset after the highest one in the set.
-    pub(crate) fn end(&self) -> Offset {
+    pub fn end(&self) -> Offset {
         self.0.last_key_value().map_or(Offset::ZERO, |(_, end)| *end)
     }
 
-    pub(crate) fn contains(&self, offset: Offset) -> bool {
+    /// Returns whether the set has an offset.
+    pub fn contains(&self, offset: Offset) -> bool {
         self.0.range(..=offset).next_back().is_some_and(|(_, end)| offset < *end)
     }
 }

@@ -13,9 +13,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_checker::{GroupStats, Violation};
+use highwater_checker::Violation;
 use highwater_client::Client;
 use highwater_crash::TestError;
+use highwater_histories::GroupStats;
 use highwater_types::Offset;
 use parking_lot::MutexGuard;
 use rand::rngs::SmallRng;

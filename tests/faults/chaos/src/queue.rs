@@ -13,9 +13,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use highwater_checker::{Delivery, MessageOutcome, QueueHistory, QueueStats, RecordId, Violation};
+use highwater_checker::{RecordId, Violation};
 use highwater_client::{Client, ClientError, NewQueue, Queue};
 use highwater_crash::TestError;
+use highwater_histories::{Delivery, MessageOutcome, QueueHistory, QueueStats};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};

@@ -5,8 +5,9 @@ use std::fmt;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use highwater_checker::{GroupStats, RecordStats, Report, Violation};
+use highwater_checker::{RecordStats, Report, Violation};
 use highwater_crash::command::run;
+use highwater_histories::GroupStats;
 
 use crate::kafka_clients::KafkaStats;
 use crate::queue::QueueTotals;

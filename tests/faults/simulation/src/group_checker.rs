@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use highwater_checker::{GroupHistory, GroupViolation, History};
+use highwater_checker::History;
+use highwater_histories::{GroupHistory, GroupViolation};
 use highwater_types::Offset;
 use parking_lot::Mutex;
 

@@ -3,11 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_checker::{
-    Delivery, History, KnownLength, MessageOutcome, QueueHistory, QueueStats, QueueViolation, RecordId,
-    Violation,
-};
+use highwater_checker::{History, RecordId, Violation};
 use highwater_client::QueueMessage;
+use highwater_histories::{Delivery, KnownLength, MessageOutcome, QueueHistory, QueueStats, QueueViolation};
 use highwater_types::Offset;
 use parking_lot::Mutex;
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-use highwater_checker::{QueueStats, RecordStats, Violation};
+use highwater_checker::{RecordStats, Violation};
+use highwater_histories::QueueStats;
 use highwater_types::NodeId;
 use tokio::sync::watch;
 use turmoil::{Builder, Sim};

@@ -5,8 +5,9 @@ use std::io::PipeReader;
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 
-use highwater_checker::{GroupHistory, GroupStats, GroupViolation, Violation};
+use highwater_checker::Violation;
 use highwater_crash::TestError;
+use highwater_histories::{GroupHistory, GroupStats, GroupViolation};
 use highwater_types::Offset;
 use parking_lot::Mutex;
 use tokio::time::Instant;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use highwater_checker::{Delivery, KnownLength, MessageOutcome, QueueHistory, QueueViolation, RecordId};
+use highwater_checker::RecordId;
+use highwater_histories::{Delivery, KnownLength, MessageOutcome, QueueHistory, QueueViolation};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
-use highwater_checker::{TableHistory, TableRecord, Violation};
+use highwater_checker::Violation;
 use highwater_client::v1::{CreateTopicRequest, OffsetPlace, TransferLeaderRequest};
 use highwater_client::{
     Client, ClientError, Compression, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartPosition,
 };
+use highwater_histories::{TableHistory, TableRecord};
 use highwater_types::{Offset, PartitionIndex};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};

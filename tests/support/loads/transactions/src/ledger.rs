@@ -3,8 +3,9 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use highwater_checker::{TransactionHistory, TransactionOutcome, TransactionRecord, Violation};
+use highwater_checker::Violation;
 use highwater_client::Record;
+use highwater_histories::{TransactionHistory, TransactionOutcome, TransactionRecord};
 use parking_lot::Mutex;
 
 /// A broken promise, with its description.

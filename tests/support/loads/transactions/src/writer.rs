@@ -1,7 +1,7 @@
 //! A producer that commits, aborts, stalls, crashes, and goes on after a successor has taken its id.
 
-use highwater_checker::TransactionOutcome;
 use highwater_client::{ClientError, Delivery, PartitionIndex, ProducerRecord, Transaction};
+use highwater_histories::TransactionOutcome;
 use rand::RngExt as _;
 use tokio::time::sleep;
 

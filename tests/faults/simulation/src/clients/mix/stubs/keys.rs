@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use highwater_checker::{Cleanup, KeyHistory};
 use highwater_client::v1::{
     CreateTopicRequest, DeleteRecordsPartition, DeleteRecordsRequest, TransferLeaderRequest,
 };
+use highwater_histories::{Cleanup, KeyHistory};
 use highwater_records::partition_for_key;
 use highwater_types::{Offset, PartitionIndex};
 use parking_lot::{Mutex, MutexGuard};

@@ -4,8 +4,9 @@
 //! The checks of all other keys show that they lose nothing.
 
 use bytes::Bytes;
-use highwater_checker::{Cleanup, Violation};
+use highwater_checker::Violation;
 use highwater_client::v1::{DescribeCompactionRequest, EraseKeyRequest, NewRecord, ReadRequest, WriteRequest};
+use highwater_histories::Cleanup;
 use tokio::time::sleep;
 
 use super::{Keys, TOPIC};

@@ -1,7 +1,8 @@
 //! Reads the history or the latest value of a key, and tells the checker what it has got.
 
-use highwater_checker::{KeyRead, KeyRecord, Moment, Violation};
+use highwater_checker::Violation;
 use highwater_client::v1::{ReadRequest, StoredRecord};
+use highwater_histories::{KeyRead, KeyRecord, Moment};
 use highwater_types::{ErrorCode, Offset};
 use tokio::time::sleep;
 

@@ -2,8 +2,9 @@
 //! their conditions must work at offsets that the original uses for other records.
 
 use futures_util::future::try_join_all;
-use highwater_checker::{Cleanup, Moment, Violation};
+use highwater_checker::Violation;
 use highwater_client::v1::WriteRequest;
+use highwater_histories::{Cleanup, Moment};
 use highwater_types::ErrorCode;
 
 use super::reader::KeyReader;

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use highwater_checker::{Cleanup, KeyRecord, Violation};
+use highwater_checker::Violation;
 use highwater_client::v1::{
     EndTransactionRequest, Header, InitTransactionsRequest, NewRecord, TransactionHandle, WriteRequest,
     WriteResponse,
 };
+use highwater_histories::{Cleanup, KeyRecord};
 use highwater_types::{ErrorCode, Offset};
 use tokio::time::sleep;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_types::Offset;
 
-use crate::Violation;
+use highwater_checker::Violation;
 
 /// A record of a compacted partition.
 #[derive(Debug, Clone, PartialEq, Eq)]

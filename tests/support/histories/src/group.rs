@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_types::Offset;
 
-use crate::offset_set::OffsetSet;
+use highwater_checker::OffsetSet;
 pub use violation::GroupViolation;
 
 /// Known state of one partition.

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use highwater_types::Offset;
 
-use crate::Violation;
+use highwater_checker::Violation;
 
 /// The calls on one partition of a keyed topic.
 #[derive(Default)]

@@ -4,7 +4,7 @@ use std::fmt;
 
 use highwater_types::Offset;
 
-use crate::Violation;
+use highwater_checker::Violation;
 
 /// Violation of a guarantee for consumer groups. `P` is the type of partition names.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub enum GroupViolation<P> {
 }
 
 impl<P> GroupViolation<P> {
-    /// Returns the kind under which a [`Report`](crate::Report) counts this violation.
+    /// Returns the kind under which a [`Report`](highwater_checker::Report) counts this violation.
     pub fn kind(&self) -> Violation {
         match self {
             Self::TwoOwners { .. } | Self::NotOwner { .. } => Violation::TwoOwners,

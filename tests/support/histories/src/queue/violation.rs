@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_types::Offset;
 
-use crate::{RecordId, Violation};
+use highwater_checker::{RecordId, Violation};
 
 /// Violation of a guarantee for queues.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub enum QueueViolation {
 }
 
 impl QueueViolation {
-    /// Returns the kind under which a [`Report`](crate::Report) counts this violation.
+    /// Returns the kind under which a [`Report`](highwater_checker::Report) counts this violation.
     pub fn kind(&self) -> Violation {
         match self {
             Self::Lost { .. } | Self::Vanished { .. } => Violation::MessageLost,

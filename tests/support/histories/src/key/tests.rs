@@ -1,7 +1,7 @@
 //! Short histories of one key, each with an answer that is right and one that is wrong.
 
 use super::*;
-use crate::Violation::{
+use highwater_checker::Violation::{
     Corrupted, Duplicated, KeyReturned, ReaderWentBack, RefusedButStored, Skipped, UncommittedRead,
     WrongCondition,
 };

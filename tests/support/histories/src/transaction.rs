@@ -1,7 +1,7 @@
 //! Checks what readers of committed records find against what producers know about their transactions. As in Kafka, the records
 //! of two transactions may interleave.
 
-use crate::Violation;
+use highwater_checker::Violation;
 
 /// What a producer knows about its transaction.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -66,7 +66,10 @@ fn two_holders_are_found_unless_the_first_may_have_lost_the_message() {
         history.connecting("b", 1, at(3));
         history.received("b", &AGAIN, at(4), at(certain_since)).expect("only worker a can tell");
         let outcome = report(&mut history, MessageOutcome::Finished, 5);
-        assert_eq!(outcome.is_err_and(|found| found.kind() == crate::Violation::TwoHolders), is_violation);
+        assert_eq!(
+            outcome.is_err_and(|found| found.kind() == highwater_checker::Violation::TwoHolders),
+            is_violation
+        );
     }
 }
 
@@ -92,7 +95,10 @@ fn a_returned_message_must_wait_until_its_delay_is_over() {
         let returned = MessageOutcome::Returned { not_before: Some(at(10)) };
         report(&mut history, returned, 3).expect("nobody else has it");
         let outcome = history.received("b", &Delivery { returns: 1, ..AGAIN }, at(now), at(now));
-        assert_eq!(outcome.is_err_and(|found| found.kind() == crate::Violation::TooEarly), is_early);
+        assert_eq!(
+            outcome.is_err_and(|found| found.kind() == highwater_checker::Violation::TooEarly),
+            is_early
+        );
     }
 }
 

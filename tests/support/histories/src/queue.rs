@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use highwater_types::Offset;
 
-use crate::record_id::RecordId;
+use highwater_checker::RecordId;
 pub use violation::QueueViolation;
 
 /// A delay ends on the coordinator's clock, which counts milliseconds.
