@@ -2702,966 +2702,11 @@ func (*RemoveGroupMemberResponse) Descriptor() ([]byte, []int) {
 	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{34}
 }
 
-// A message from the consumer.
-type GroupSessionRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Content of the message.
-	//
-	// Types that are valid to be assigned to Message:
-	//
-	//	*GroupSessionRequest_Start
-	//	*GroupSessionRequest_Credit
-	//	*GroupSessionRequest_Commit
-	//	*GroupSessionRequest_Released
-	Message       isGroupSessionRequest_Message `protobuf_oneof:"message"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GroupSessionRequest) Reset() {
-	*x = GroupSessionRequest{}
-	mi := &file_highwater_v1_group_service_proto_msgTypes[35]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GroupSessionRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GroupSessionRequest) ProtoMessage() {}
-
-func (x *GroupSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_group_service_proto_msgTypes[35]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GroupSessionRequest.ProtoReflect.Descriptor instead.
-func (*GroupSessionRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{35}
-}
-
-func (x *GroupSessionRequest) GetMessage() isGroupSessionRequest_Message {
-	if x != nil {
-		return x.Message
-	}
-	return nil
-}
-
-func (x *GroupSessionRequest) GetStart() *GroupSessionStart {
-	if x != nil {
-		if x, ok := x.Message.(*GroupSessionRequest_Start); ok {
-			return x.Start
-		}
-	}
-	return nil
-}
-
-func (x *GroupSessionRequest) GetCredit() *SubscribeCredit {
-	if x != nil {
-		if x, ok := x.Message.(*GroupSessionRequest_Credit); ok {
-			return x.Credit
-		}
-	}
-	return nil
-}
-
-func (x *GroupSessionRequest) GetCommit() *GroupSessionCommit {
-	if x != nil {
-		if x, ok := x.Message.(*GroupSessionRequest_Commit); ok {
-			return x.Commit
-		}
-	}
-	return nil
-}
-
-func (x *GroupSessionRequest) GetReleased() *GroupSessionReleased {
-	if x != nil {
-		if x, ok := x.Message.(*GroupSessionRequest_Released); ok {
-			return x.Released
-		}
-	}
-	return nil
-}
-
-type isGroupSessionRequest_Message interface {
-	isGroupSessionRequest_Message()
-}
-
-type GroupSessionRequest_Start struct {
-	// Starts the session. Must be the first message of the stream, and only the first.
-	Start *GroupSessionStart `protobuf:"bytes,1,opt,name=start,proto3,oneof"`
-}
-
-type GroupSessionRequest_Credit struct {
-	// Additional credit.
-	Credit *SubscribeCredit `protobuf:"bytes,2,opt,name=credit,proto3,oneof"`
-}
-
-type GroupSessionRequest_Commit struct {
-	// Offsets to commit.
-	Commit *GroupSessionCommit `protobuf:"bytes,3,opt,name=commit,proto3,oneof"`
-}
-
-type GroupSessionRequest_Released struct {
-	// Revoked partitions that the consumer has released.
-	Released *GroupSessionReleased `protobuf:"bytes,4,opt,name=released,proto3,oneof"`
-}
-
-func (*GroupSessionRequest_Start) isGroupSessionRequest_Message() {}
-
-func (*GroupSessionRequest_Credit) isGroupSessionRequest_Message() {}
-
-func (*GroupSessionRequest_Commit) isGroupSessionRequest_Message() {}
-
-func (*GroupSessionRequest_Released) isGroupSessionRequest_Message() {}
-
-// A consumer and its subscription.
-type GroupSessionStart struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the group.
-	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Topics to subscribe to, at least one.
-	Topics []string `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
-	// Empty for a new member. The node then chooses an id. To resume a session after its stream broke, pass the
-	// member_id of that session. Two open sessions must not use the same id, because both would get the records
-	// of the same partitions.
-	MemberId string `protobuf:"bytes,3,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"`
-	// Id of a static member. Empty for a dynamic member. While another member is using it, the response is
-	// INSTANCE_IN_USE.
-	InstanceId string `protobuf:"bytes,4,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
-	// Human-readable name of the client.
-	ClientId string `protobuf:"bytes,5,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Assignor that the consumer prefers.
-	Assignor GroupAssignor `protobuf:"varint,6,opt,name=assignor,proto3,enum=highwater.v1.GroupAssignor" json:"assignor,omitempty"`
-	// Time that the consumer has to release partitions, in milliseconds. 0 means the node's default (60 s).
-	RebalanceTimeoutMs uint32 `protobuf:"varint,7,opt,name=rebalance_timeout_ms,json=rebalanceTimeoutMs,proto3" json:"rebalance_timeout_ms,omitempty"`
-	// Start position of partitions without a committed offset. Defaults to the earliest record. Partitions that
-	// were added to a topic after the group had subscribed to the topic always start at their first record. If
-	// the committed offset no longer exists, reading starts at the log start. If it is above the high watermark,
-	// reading starts at the high watermark.
-	//
-	// With LATEST or a time, the node commits the start offset before it sends "assigned". A resumed session and
-	// the partition's next owner therefore skip nothing.
-	Position *StartPosition `protobuf:"bytes,8,opt,name=position,proto3" json:"position,omitempty"`
-	// Initial credit in bytes.
-	CreditBytes uint64 `protobuf:"varint,9,opt,name=credit_bytes,json=creditBytes,proto3" json:"credit_bytes,omitempty"`
-	// Maximum size of a push, in bytes. 0 means the node's default (1 MiB). A batch that exceeds the limit is
-	// sent in a push of its own.
-	MaxPushBytes uint32 `protobuf:"varint,10,opt,name=max_push_bytes,json=maxPushBytes,proto3" json:"max_push_bytes,omitempty"`
-	// Format of the returned records.
-	Format RecordFormat `protobuf:"varint,11,opt,name=format,proto3,enum=highwater.v1.RecordFormat" json:"format,omitempty"`
-	// As in SubscribeStart, except that the partition stays assigned: it waits at a record or batch that does not
-	// fit, and the warning is repeated. To skip the record, the consumer commits the warning's next_offset.
-	MaxMessageBytes uint32 `protobuf:"varint,12,opt,name=max_message_bytes,json=maxMessageBytes,proto3" json:"max_message_bytes,omitempty"`
-	// If the consumer sends nothing for this many milliseconds, it leaves the group as with a half-close, and the
-	// stream ends with FENCED_MEMBER. An idle consumer renews the lease with a credit of 0 bytes. At least 1000,
-	// or 0 for no lease. Set it behind a proxy, which answers pings even for a frozen client.
-	LeaseMs uint32 `protobuf:"varint,13,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// Promises that the client commits or returns credit after each push, without waiting for more. The node then
-	// never sends further ahead because of silence, so a record can take up to a third of the rebalance timeout.
-	ReportsEachPush bool `protobuf:"varint,14,opt,name=reports_each_push,json=reportsEachPush,proto3" json:"reports_each_push,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
-}
-
-func (x *GroupSessionStart) Reset() {
-	*x = GroupSessionStart{}
-	mi := &file_highwater_v1_group_service_proto_msgTypes[36]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GroupSessionStart) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GroupSessionStart) ProtoMessage() {}
-
-func (x *GroupSessionStart) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_group_service_proto_msgTypes[36]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GroupSessionStart.ProtoReflect.Descriptor instead.
-func (*GroupSessionStart) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{36}
-}
-
-func (x *GroupSessionStart) GetGroup() string {
-	if x != nil {
-		return x.Group
-	}
-	return ""
-}
-
-func (x *GroupSessionStart) GetTopics() []string {
-	if x != nil {
-		return x.Topics
-	}
-	return nil
-}
-
-func (x *GroupSessionStart) GetMemberId() string {
-	if x != nil {
-		return x.MemberId
-	}
-	return ""
-}
-
-func (x *GroupSessionStart) GetInstanceId() string {
-	if x != nil {
-		return x.InstanceId
-	}
-	return ""
-}
-
-func (x *GroupSessionStart) GetClientId() string {
-	if x != nil {
-		return x.ClientId
-	}
-	return ""
-}
-
-func (x *GroupSessionStart) GetAssignor() GroupAssignor {
-	if x != nil {
-		return x.Assignor
-	}
-	return GroupAssignor_GROUP_ASSIGNOR_UNSPECIFIED
-}
-
-func (x *GroupSessionStart) GetRebalanceTimeoutMs() uint32 {
-	if x != nil {
-		return x.RebalanceTimeoutMs
-	}
-	return 0
-}
-
-func (x *GroupSessionStart) GetPosition() *StartPosition {
-	if x != nil {
-		return x.Position
-	}
-	return nil
-}
-
-func (x *GroupSessionStart) GetCreditBytes() uint64 {
-	if x != nil {
-		return x.CreditBytes
-	}
-	return 0
-}
-
-func (x *GroupSessionStart) GetMaxPushBytes() uint32 {
-	if x != nil {
-		return x.MaxPushBytes
-	}
-	return 0
-}
-
-func (x *GroupSessionStart) GetFormat() RecordFormat {
-	if x != nil {
-		return x.Format
-	}
-	return RecordFormat_RECORD_FORMAT_UNSPECIFIED
-}
-
-func (x *GroupSessionStart) GetMaxMessageBytes() uint32 {
-	if x != nil {
-		return x.MaxMessageBytes
-	}
-	return 0
-}
-
-func (x *GroupSessionStart) GetLeaseMs() uint32 {
-	if x != nil {
-		return x.LeaseMs
-	}
-	return 0
-}
-
-func (x *GroupSessionStart) GetReportsEachPush() bool {
-	if x != nil {
-		return x.ReportsEachPush
-	}
-	return false
-}
-
-// Offsets to commit.
-type GroupSessionCommit struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Chosen by the client and returned in the response.
-	CorrelationId uint64 `protobuf:"varint,1,opt,name=correlation_id,json=correlationId,proto3" json:"correlation_id,omitempty"`
-	// Offsets to commit. An offset is rejected if its partition is not assigned to the session, or was
-	// released.
-	Offsets       []*OffsetCommit `protobuf:"bytes,2,rep,name=offsets,proto3" json:"offsets,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GroupSessionCommit) Reset() {
-	*x = GroupSessionCommit{}
-	mi := &file_highwater_v1_group_service_proto_msgTypes[37]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GroupSessionCommit) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GroupSessionCommit) ProtoMessage() {}
-
-func (x *GroupSessionCommit) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_group_service_proto_msgTypes[37]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GroupSessionCommit.ProtoReflect.Descriptor instead.
-func (*GroupSessionCommit) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{37}
-}
-
-func (x *GroupSessionCommit) GetCorrelationId() uint64 {
-	if x != nil {
-		return x.CorrelationId
-	}
-	return 0
-}
-
-func (x *GroupSessionCommit) GetOffsets() []*OffsetCommit {
-	if x != nil {
-		return x.Offsets
-	}
-	return nil
-}
-
-// Partitions that the consumer has released: it no longer processes their records. Partitions that were not
-// revoked are ignored.
-type GroupSessionReleased struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Partitions that were released.
-	Topics        []*TopicPartitions `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GroupSessionReleased) Reset() {
-	*x = GroupSessionReleased{}
-	mi := &file_highwater_v1_group_service_proto_msgTypes[38]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GroupSessionReleased) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GroupSessionReleased) ProtoMessage() {}
-
-func (x *GroupSessionReleased) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_group_service_proto_msgTypes[38]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GroupSessionReleased.ProtoReflect.Descriptor instead.
-func (*GroupSessionReleased) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{38}
-}
-
-func (x *GroupSessionReleased) GetTopics() []*TopicPartitions {
-	if x != nil {
-		return x.Topics
-	}
-	return nil
-}
-
-// A message to the consumer.
-type GroupSessionResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Content of the message.
-	//
-	// Types that are valid to be assigned to Message:
-	//
-	//	*GroupSessionResponse_Joined
-	//	*GroupSessionResponse_Assigned
-	//	*GroupSessionResponse_Revoked
-	//	*GroupSessionResponse_Push
-	//	*GroupSessionResponse_Committed
-	Message isGroupSessionResponse_Message `protobuf_oneof:"message"`
-	// Reasons why records do not arrive. They come with "joined", and are repeated every 10 s while they last.
-	Warnings      []*StreamWarning `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GroupSessionResponse) Reset() {
-	*x = GroupSessionResponse{}
-	mi := &file_highwater_v1_group_service_proto_msgTypes[39]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GroupSessionResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GroupSessionResponse) ProtoMessage() {}
-
-func (x *GroupSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_group_service_proto_msgTypes[39]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GroupSessionResponse.ProtoReflect.Descriptor instead.
-func (*GroupSessionResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{39}
-}
-
-func (x *GroupSessionResponse) GetMessage() isGroupSessionResponse_Message {
-	if x != nil {
-		return x.Message
-	}
-	return nil
-}
-
-func (x *GroupSessionResponse) GetJoined() *GroupSessionJoined {
-	if x != nil {
-		if x, ok := x.Message.(*GroupSessionResponse_Joined); ok {
-			return x.Joined
-		}
-	}
-	return nil
-}
-
-func (x *GroupSessionResponse) GetAssigned() *GroupSessionAssigned {
-	if x != nil {
-		if x, ok := x.Message.(*GroupSessionResponse_Assigned); ok {
-			return x.Assigned
-		}
-	}
-	return nil
-}
-
-func (x *GroupSessionResponse) GetRevoked() *GroupSessionRevoked {
-	if x != nil {
-		if x, ok := x.Message.(*GroupSessionResponse_Revoked); ok {
-			return x.Revoked
-		}
-	}
-	return nil
-}
-
-func (x *GroupSessionResponse) GetPush() *GroupSessionPush {
-	if x != nil {
-		if x, ok := x.Message.(*GroupSessionResponse_Push); ok {
-			return x.Push
-		}
-	}
-	return nil
-}
-
-func (x *GroupSessionResponse) GetCommitted() *GroupSessionCommitted {
-	if x != nil {
-		if x, ok := x.Message.(*GroupSessionResponse_Committed); ok {
-			return x.Committed
-		}
-	}
-	return nil
-}
-
-func (x *GroupSessionResponse) GetWarnings() []*StreamWarning {
-	if x != nil {
-		return x.Warnings
-	}
-	return nil
-}
-
-type isGroupSessionResponse_Message interface {
-	isGroupSessionResponse_Message()
-}
-
-type GroupSessionResponse_Joined struct {
-	// The consumer has joined the group.
-	Joined *GroupSessionJoined `protobuf:"bytes,1,opt,name=joined,proto3,oneof"`
-}
-
-type GroupSessionResponse_Assigned struct {
-	// Partitions assigned to the consumer.
-	Assigned *GroupSessionAssigned `protobuf:"bytes,2,opt,name=assigned,proto3,oneof"`
-}
-
-type GroupSessionResponse_Revoked struct {
-	// Partitions that the consumer must release or has lost.
-	Revoked *GroupSessionRevoked `protobuf:"bytes,3,opt,name=revoked,proto3,oneof"`
-}
-
-type GroupSessionResponse_Push struct {
-	// Records of a partition, or its new watermarks.
-	Push *GroupSessionPush `protobuf:"bytes,4,opt,name=push,proto3,oneof"`
-}
-
-type GroupSessionResponse_Committed struct {
-	// The result of a commit.
-	Committed *GroupSessionCommitted `protobuf:"bytes,5,opt,name=committed,proto3,oneof"`
-}
-
-func (*GroupSessionResponse_Joined) isGroupSessionResponse_Message() {}
-
-func (*GroupSessionResponse_Assigned) isGroupSessionResponse_Message() {}
-
-func (*GroupSessionResponse_Revoked) isGroupSessionResponse_Message() {}
-
-func (*GroupSessionResponse_Push) isGroupSessionResponse_Message() {}
-
-func (*GroupSessionResponse_Committed) isGroupSessionResponse_Message() {}
-
-// The consumer has joined the group. Sent again if the group removed the member and the node has rejoined for
-// it, with a new id. With the same id, it changes nothing: the node repeats it to carry warnings, and after 10 s
-// of silence, so that proxies keep the stream open.
-type GroupSessionJoined struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Member id of the consumer.
-	MemberId string `protobuf:"bytes,1,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"`
-	// Time for which the consumer keeps its partitions if the stream breaks, in milliseconds.
-	SessionTimeoutMs uint32 `protobuf:"varint,2,opt,name=session_timeout_ms,json=sessionTimeoutMs,proto3" json:"session_timeout_ms,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
-}
-
-func (x *GroupSessionJoined) Reset() {
-	*x = GroupSessionJoined{}
-	mi := &file_highwater_v1_group_service_proto_msgTypes[40]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GroupSessionJoined) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GroupSessionJoined) ProtoMessage() {}
-
-func (x *GroupSessionJoined) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_group_service_proto_msgTypes[40]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GroupSessionJoined.ProtoReflect.Descriptor instead.
-func (*GroupSessionJoined) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{40}
-}
-
-func (x *GroupSessionJoined) GetMemberId() string {
-	if x != nil {
-		return x.MemberId
-	}
-	return ""
-}
-
-func (x *GroupSessionJoined) GetSessionTimeoutMs() uint32 {
-	if x != nil {
-		return x.SessionTimeoutMs
-	}
-	return 0
-}
-
-// Partitions assigned to the consumer.
-type GroupSessionAssigned struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Partitions with their start offsets.
-	Partitions    []*GroupSessionPartition `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GroupSessionAssigned) Reset() {
-	*x = GroupSessionAssigned{}
-	mi := &file_highwater_v1_group_service_proto_msgTypes[41]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GroupSessionAssigned) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GroupSessionAssigned) ProtoMessage() {}
-
-func (x *GroupSessionAssigned) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_group_service_proto_msgTypes[41]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GroupSessionAssigned.ProtoReflect.Descriptor instead.
-func (*GroupSessionAssigned) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{41}
-}
-
-func (x *GroupSessionAssigned) GetPartitions() []*GroupSessionPartition {
-	if x != nil {
-		return x.Partitions
-	}
-	return nil
-}
-
-// A partition assigned to the consumer.
-type GroupSessionPartition struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the topic.
-	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Id of the topic.
-	TopicId string `protobuf:"bytes,2,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
-	// Partition index.
-	Partition uint32 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Offset of the first record to be sent.
-	StartOffset int64 `protobuf:"varint,4,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
-	// Number of records between the committed offset and start_offset that retention deleted before the group
-	// read them.
-	LostRecords   uint64 `protobuf:"varint,5,opt,name=lost_records,json=lostRecords,proto3" json:"lost_records,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GroupSessionPartition) Reset() {
-	*x = GroupSessionPartition{}
-	mi := &file_highwater_v1_group_service_proto_msgTypes[42]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GroupSessionPartition) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GroupSessionPartition) ProtoMessage() {}
-
-func (x *GroupSessionPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_group_service_proto_msgTypes[42]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GroupSessionPartition.ProtoReflect.Descriptor instead.
-func (*GroupSessionPartition) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{42}
-}
-
-func (x *GroupSessionPartition) GetTopic() string {
-	if x != nil {
-		return x.Topic
-	}
-	return ""
-}
-
-func (x *GroupSessionPartition) GetTopicId() string {
-	if x != nil {
-		return x.TopicId
-	}
-	return ""
-}
-
-func (x *GroupSessionPartition) GetPartition() uint32 {
-	if x != nil {
-		return x.Partition
-	}
-	return 0
-}
-
-func (x *GroupSessionPartition) GetStartOffset() int64 {
-	if x != nil {
-		return x.StartOffset
-	}
-	return 0
-}
-
-func (x *GroupSessionPartition) GetLostRecords() uint64 {
-	if x != nil {
-		return x.LostRecords
-	}
-	return 0
-}
-
-// Partitions that the consumer must release or has lost.
-type GroupSessionRevoked struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Partitions that the consumer must release or has already lost.
-	Topics []*TopicPartitions `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
-	// Whether the partitions are already lost, because the consumer was silent for too long or the topic was
-	// deleted.
-	IsLost bool `protobuf:"varint,2,opt,name=is_lost,json=isLost,proto3" json:"is_lost,omitempty"`
-	// Time that the consumer has to release the partitions, in milliseconds. If it takes longer, it loses all its
-	// partitions. 0 if the partitions are already lost.
-	DeadlineMs    uint32 `protobuf:"varint,3,opt,name=deadline_ms,json=deadlineMs,proto3" json:"deadline_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GroupSessionRevoked) Reset() {
-	*x = GroupSessionRevoked{}
-	mi := &file_highwater_v1_group_service_proto_msgTypes[43]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GroupSessionRevoked) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GroupSessionRevoked) ProtoMessage() {}
-
-func (x *GroupSessionRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_group_service_proto_msgTypes[43]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GroupSessionRevoked.ProtoReflect.Descriptor instead.
-func (*GroupSessionRevoked) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{43}
-}
-
-func (x *GroupSessionRevoked) GetTopics() []*TopicPartitions {
-	if x != nil {
-		return x.Topics
-	}
-	return nil
-}
-
-func (x *GroupSessionRevoked) GetIsLost() bool {
-	if x != nil {
-		return x.IsLost
-	}
-	return false
-}
-
-func (x *GroupSessionRevoked) GetDeadlineMs() uint32 {
-	if x != nil {
-		return x.DeadlineMs
-	}
-	return 0
-}
-
-// Records of a partition, or its new watermarks.
-type GroupSessionPush struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the topic.
-	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Id of the topic.
-	TopicId string `protobuf:"bytes,2,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
-	// Partition index.
-	Partition uint32 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Records. After processing them, the consumer commits their next_offset.
-	Data *RecordData `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
-	// Credit that this push has used, as in Subscribe.
-	ChargedBytes uint64 `protobuf:"varint,5,opt,name=charged_bytes,json=chargedBytes,proto3" json:"charged_bytes,omitempty"`
-	// Number of later offsets that can be read now: high_watermark - next_offset. See also data.held_back.
-	Lag uint64 `protobuf:"varint,6,opt,name=lag,proto3" json:"lag,omitempty"`
-	// Number of records directly before these that retention deleted before the session could read them.
-	LostRecords   uint64 `protobuf:"varint,7,opt,name=lost_records,json=lostRecords,proto3" json:"lost_records,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GroupSessionPush) Reset() {
-	*x = GroupSessionPush{}
-	mi := &file_highwater_v1_group_service_proto_msgTypes[44]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GroupSessionPush) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GroupSessionPush) ProtoMessage() {}
-
-func (x *GroupSessionPush) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_group_service_proto_msgTypes[44]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GroupSessionPush.ProtoReflect.Descriptor instead.
-func (*GroupSessionPush) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{44}
-}
-
-func (x *GroupSessionPush) GetTopic() string {
-	if x != nil {
-		return x.Topic
-	}
-	return ""
-}
-
-func (x *GroupSessionPush) GetTopicId() string {
-	if x != nil {
-		return x.TopicId
-	}
-	return ""
-}
-
-func (x *GroupSessionPush) GetPartition() uint32 {
-	if x != nil {
-		return x.Partition
-	}
-	return 0
-}
-
-func (x *GroupSessionPush) GetData() *RecordData {
-	if x != nil {
-		return x.Data
-	}
-	return nil
-}
-
-func (x *GroupSessionPush) GetChargedBytes() uint64 {
-	if x != nil {
-		return x.ChargedBytes
-	}
-	return 0
-}
-
-func (x *GroupSessionPush) GetLag() uint64 {
-	if x != nil {
-		return x.Lag
-	}
-	return 0
-}
-
-func (x *GroupSessionPush) GetLostRecords() uint64 {
-	if x != nil {
-		return x.LostRecords
-	}
-	return 0
-}
-
-// The result of a commit.
-type GroupSessionCommitted struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The correlation_id of the commit.
-	CorrelationId uint64 `protobuf:"varint,1,opt,name=correlation_id,json=correlationId,proto3" json:"correlation_id,omitempty"`
-	// One result per offset, in the order of the commit.
-	Results       []*GroupOffsetResult `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GroupSessionCommitted) Reset() {
-	*x = GroupSessionCommitted{}
-	mi := &file_highwater_v1_group_service_proto_msgTypes[45]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GroupSessionCommitted) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GroupSessionCommitted) ProtoMessage() {}
-
-func (x *GroupSessionCommitted) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_group_service_proto_msgTypes[45]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GroupSessionCommitted.ProtoReflect.Descriptor instead.
-func (*GroupSessionCommitted) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_group_service_proto_rawDescGZIP(), []int{45}
-}
-
-func (x *GroupSessionCommitted) GetCorrelationId() uint64 {
-	if x != nil {
-		return x.CorrelationId
-	}
-	return 0
-}
-
-func (x *GroupSessionCommitted) GetResults() []*GroupOffsetResult {
-	if x != nil {
-		return x.Results
-	}
-	return nil
-}
-
 var File_highwater_v1_group_service_proto protoreflect.FileDescriptor
 
 const file_highwater_v1_group_service_proto_rawDesc = "" +
 	"\n" +
-	" highwater/v1/group_service.proto\x12\fhighwater.v1\x1a\x19highwater/v1/errors.proto\x1a\x1ehighwater/v1/log_service.proto\x1a\x1ahighwater/v1/records.proto\x1a&highwater/v1/transaction_service.proto\"b\n" +
+	" highwater/v1/group_service.proto\x12\fhighwater.v1\x1a\x19highwater/v1/errors.proto\x1a\x1ehighwater/v1/log_service.proto\x1a&highwater/v1/transaction_service.proto\"b\n" +
 	"\x0fTopicPartitions\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\tR\atopicId\x12\x1e\n" +
@@ -3861,72 +2906,7 @@ const file_highwater_v1_group_service_proto_rawDesc = "" +
 	"\x18RemoveGroupMemberRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\"\x1b\n" +
-	"\x19RemoveGroupMemberResponse\"\x90\x02\n" +
-	"\x13GroupSessionRequest\x127\n" +
-	"\x05start\x18\x01 \x01(\v2\x1f.highwater.v1.GroupSessionStartH\x00R\x05start\x127\n" +
-	"\x06credit\x18\x02 \x01(\v2\x1d.highwater.v1.SubscribeCreditH\x00R\x06credit\x12:\n" +
-	"\x06commit\x18\x03 \x01(\v2 .highwater.v1.GroupSessionCommitH\x00R\x06commit\x12@\n" +
-	"\breleased\x18\x04 \x01(\v2\".highwater.v1.GroupSessionReleasedH\x00R\breleasedB\t\n" +
-	"\amessage\"\xb0\x04\n" +
-	"\x11GroupSessionStart\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
-	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x1b\n" +
-	"\tmember_id\x18\x03 \x01(\tR\bmemberId\x12\x1f\n" +
-	"\vinstance_id\x18\x04 \x01(\tR\n" +
-	"instanceId\x12\x1b\n" +
-	"\tclient_id\x18\x05 \x01(\tR\bclientId\x127\n" +
-	"\bassignor\x18\x06 \x01(\x0e2\x1b.highwater.v1.GroupAssignorR\bassignor\x120\n" +
-	"\x14rebalance_timeout_ms\x18\a \x01(\rR\x12rebalanceTimeoutMs\x127\n" +
-	"\bposition\x18\b \x01(\v2\x1b.highwater.v1.StartPositionR\bposition\x12!\n" +
-	"\fcredit_bytes\x18\t \x01(\x04R\vcreditBytes\x12$\n" +
-	"\x0emax_push_bytes\x18\n" +
-	" \x01(\rR\fmaxPushBytes\x122\n" +
-	"\x06format\x18\v \x01(\x0e2\x1a.highwater.v1.RecordFormatR\x06format\x12*\n" +
-	"\x11max_message_bytes\x18\f \x01(\rR\x0fmaxMessageBytes\x12\x19\n" +
-	"\blease_ms\x18\r \x01(\rR\aleaseMs\x12*\n" +
-	"\x11reports_each_push\x18\x0e \x01(\bR\x0freportsEachPush\"q\n" +
-	"\x12GroupSessionCommit\x12%\n" +
-	"\x0ecorrelation_id\x18\x01 \x01(\x04R\rcorrelationId\x124\n" +
-	"\aoffsets\x18\x02 \x03(\v2\x1a.highwater.v1.OffsetCommitR\aoffsets\"M\n" +
-	"\x14GroupSessionReleased\x125\n" +
-	"\x06topics\x18\x01 \x03(\v2\x1d.highwater.v1.TopicPartitionsR\x06topics\"\x92\x03\n" +
-	"\x14GroupSessionResponse\x12:\n" +
-	"\x06joined\x18\x01 \x01(\v2 .highwater.v1.GroupSessionJoinedH\x00R\x06joined\x12@\n" +
-	"\bassigned\x18\x02 \x01(\v2\".highwater.v1.GroupSessionAssignedH\x00R\bassigned\x12=\n" +
-	"\arevoked\x18\x03 \x01(\v2!.highwater.v1.GroupSessionRevokedH\x00R\arevoked\x124\n" +
-	"\x04push\x18\x04 \x01(\v2\x1e.highwater.v1.GroupSessionPushH\x00R\x04push\x12C\n" +
-	"\tcommitted\x18\x05 \x01(\v2#.highwater.v1.GroupSessionCommittedH\x00R\tcommitted\x127\n" +
-	"\bwarnings\x18\x06 \x03(\v2\x1b.highwater.v1.StreamWarningR\bwarningsB\t\n" +
-	"\amessage\"_\n" +
-	"\x12GroupSessionJoined\x12\x1b\n" +
-	"\tmember_id\x18\x01 \x01(\tR\bmemberId\x12,\n" +
-	"\x12session_timeout_ms\x18\x02 \x01(\rR\x10sessionTimeoutMs\"[\n" +
-	"\x14GroupSessionAssigned\x12C\n" +
-	"\n" +
-	"partitions\x18\x01 \x03(\v2#.highwater.v1.GroupSessionPartitionR\n" +
-	"partitions\"\xac\x01\n" +
-	"\x15GroupSessionPartition\x12\x14\n" +
-	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
-	"\btopic_id\x18\x02 \x01(\tR\atopicId\x12\x1c\n" +
-	"\tpartition\x18\x03 \x01(\rR\tpartition\x12!\n" +
-	"\fstart_offset\x18\x04 \x01(\x03R\vstartOffset\x12!\n" +
-	"\flost_records\x18\x05 \x01(\x04R\vlostRecords\"\x86\x01\n" +
-	"\x13GroupSessionRevoked\x125\n" +
-	"\x06topics\x18\x01 \x03(\v2\x1d.highwater.v1.TopicPartitionsR\x06topics\x12\x17\n" +
-	"\ais_lost\x18\x02 \x01(\bR\x06isLost\x12\x1f\n" +
-	"\vdeadline_ms\x18\x03 \x01(\rR\n" +
-	"deadlineMs\"\xe9\x01\n" +
-	"\x10GroupSessionPush\x12\x14\n" +
-	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
-	"\btopic_id\x18\x02 \x01(\tR\atopicId\x12\x1c\n" +
-	"\tpartition\x18\x03 \x01(\rR\tpartition\x12,\n" +
-	"\x04data\x18\x04 \x01(\v2\x18.highwater.v1.RecordDataR\x04data\x12#\n" +
-	"\rcharged_bytes\x18\x05 \x01(\x04R\fchargedBytes\x12\x10\n" +
-	"\x03lag\x18\x06 \x01(\x04R\x03lag\x12!\n" +
-	"\flost_records\x18\a \x01(\x04R\vlostRecords\"y\n" +
-	"\x15GroupSessionCommitted\x12%\n" +
-	"\x0ecorrelation_id\x18\x01 \x01(\x04R\rcorrelationId\x129\n" +
-	"\aresults\x18\x02 \x03(\v2\x1f.highwater.v1.GroupOffsetResultR\aresults*e\n" +
+	"\x19RemoveGroupMemberResponse*e\n" +
 	"\rGroupAssignor\x12\x1e\n" +
 	"\x1aGROUP_ASSIGNOR_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16GROUP_ASSIGNOR_UNIFORM\x10\x01\x12\x18\n" +
@@ -3941,9 +2921,8 @@ const file_highwater_v1_group_service_proto_rawDesc = "" +
 	"\x11GROUP_STATE_EMPTY\x10\x01\x12\x19\n" +
 	"\x15GROUP_STATE_ASSIGNING\x10\x02\x12\x1b\n" +
 	"\x17GROUP_STATE_RECONCILING\x10\x03\x12\x16\n" +
-	"\x12GROUP_STATE_STABLE\x10\x042\xf8\b\n" +
-	"\fGroupService\x12Y\n" +
-	"\fGroupSession\x12!.highwater.v1.GroupSessionRequest\x1a\".highwater.v1.GroupSessionResponse(\x010\x01\x12L\n" +
+	"\x12GROUP_STATE_STABLE\x10\x042\x9d\b\n" +
+	"\fGroupService\x12L\n" +
 	"\tJoinGroup\x12\x1e.highwater.v1.JoinGroupRequest\x1a\x1f.highwater.v1.JoinGroupResponse\x12L\n" +
 	"\tHeartbeat\x12\x1e.highwater.v1.HeartbeatRequest\x1a\x1f.highwater.v1.HeartbeatResponse\x12O\n" +
 	"\n" +
@@ -3973,7 +2952,7 @@ func file_highwater_v1_group_service_proto_rawDescGZIP() []byte {
 }
 
 var file_highwater_v1_group_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_highwater_v1_group_service_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_highwater_v1_group_service_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_highwater_v1_group_service_proto_goTypes = []any{
 	(GroupAssignor)(0),                // 0: highwater.v1.GroupAssignor
 	(GroupProtocol)(0),                // 1: highwater.v1.GroupProtocol
@@ -4013,51 +2992,35 @@ var file_highwater_v1_group_service_proto_goTypes = []any{
 	(*DeleteGroupResponse)(nil),       // 35: highwater.v1.DeleteGroupResponse
 	(*RemoveGroupMemberRequest)(nil),  // 36: highwater.v1.RemoveGroupMemberRequest
 	(*RemoveGroupMemberResponse)(nil), // 37: highwater.v1.RemoveGroupMemberResponse
-	(*GroupSessionRequest)(nil),       // 38: highwater.v1.GroupSessionRequest
-	(*GroupSessionStart)(nil),         // 39: highwater.v1.GroupSessionStart
-	(*GroupSessionCommit)(nil),        // 40: highwater.v1.GroupSessionCommit
-	(*GroupSessionReleased)(nil),      // 41: highwater.v1.GroupSessionReleased
-	(*GroupSessionResponse)(nil),      // 42: highwater.v1.GroupSessionResponse
-	(*GroupSessionJoined)(nil),        // 43: highwater.v1.GroupSessionJoined
-	(*GroupSessionAssigned)(nil),      // 44: highwater.v1.GroupSessionAssigned
-	(*GroupSessionPartition)(nil),     // 45: highwater.v1.GroupSessionPartition
-	(*GroupSessionRevoked)(nil),       // 46: highwater.v1.GroupSessionRevoked
-	(*GroupSessionPush)(nil),          // 47: highwater.v1.GroupSessionPush
-	(*GroupSessionCommitted)(nil),     // 48: highwater.v1.GroupSessionCommitted
-	(*LeaderHint)(nil),                // 49: highwater.v1.LeaderHint
-	(*TransactionHandle)(nil),         // 50: highwater.v1.TransactionHandle
-	(*ErrorDetail)(nil),               // 51: highwater.v1.ErrorDetail
-	(*SubscribeCredit)(nil),           // 52: highwater.v1.SubscribeCredit
-	(*StartPosition)(nil),             // 53: highwater.v1.StartPosition
-	(RecordFormat)(0),                 // 54: highwater.v1.RecordFormat
-	(*StreamWarning)(nil),             // 55: highwater.v1.StreamWarning
-	(*RecordData)(nil),                // 56: highwater.v1.RecordData
+	(*LeaderHint)(nil),                // 38: highwater.v1.LeaderHint
+	(*TransactionHandle)(nil),         // 39: highwater.v1.TransactionHandle
+	(*ErrorDetail)(nil),               // 40: highwater.v1.ErrorDetail
 }
 var file_highwater_v1_group_service_proto_depIdxs = []int32{
 	0,  // 0: highwater.v1.JoinGroupRequest.assignor:type_name -> highwater.v1.GroupAssignor
 	6,  // 1: highwater.v1.JoinGroupResponse.membership:type_name -> highwater.v1.GroupMembership
-	49, // 2: highwater.v1.JoinGroupResponse.coordinator:type_name -> highwater.v1.LeaderHint
+	38, // 2: highwater.v1.JoinGroupResponse.coordinator:type_name -> highwater.v1.LeaderHint
 	7,  // 3: highwater.v1.GroupMembership.assignment:type_name -> highwater.v1.GroupAssignment
 	3,  // 4: highwater.v1.GroupAssignment.topics:type_name -> highwater.v1.TopicPartitions
 	7,  // 5: highwater.v1.HeartbeatRequest.owned:type_name -> highwater.v1.GroupAssignment
 	6,  // 6: highwater.v1.HeartbeatResponse.membership:type_name -> highwater.v1.GroupMembership
-	49, // 7: highwater.v1.HeartbeatResponse.coordinator:type_name -> highwater.v1.LeaderHint
+	38, // 7: highwater.v1.HeartbeatResponse.coordinator:type_name -> highwater.v1.LeaderHint
 	13, // 8: highwater.v1.CommitOffsetsRequest.offsets:type_name -> highwater.v1.OffsetCommit
-	50, // 9: highwater.v1.CommitOffsetsRequest.transaction:type_name -> highwater.v1.TransactionHandle
+	39, // 9: highwater.v1.CommitOffsetsRequest.transaction:type_name -> highwater.v1.TransactionHandle
 	17, // 10: highwater.v1.CommitOffsetsResponse.results:type_name -> highwater.v1.GroupOffsetResult
 	12, // 11: highwater.v1.CommitStreamRequest.request:type_name -> highwater.v1.CommitOffsetsRequest
 	14, // 12: highwater.v1.CommitStreamResponse.committed:type_name -> highwater.v1.CommitOffsetsResponse
-	51, // 13: highwater.v1.CommitStreamResponse.error:type_name -> highwater.v1.ErrorDetail
-	51, // 14: highwater.v1.GroupOffsetResult.error:type_name -> highwater.v1.ErrorDetail
+	40, // 13: highwater.v1.CommitStreamResponse.error:type_name -> highwater.v1.ErrorDetail
+	40, // 14: highwater.v1.GroupOffsetResult.error:type_name -> highwater.v1.ErrorDetail
 	3,  // 15: highwater.v1.FetchOffsetsRequest.topics:type_name -> highwater.v1.TopicPartitions
 	20, // 16: highwater.v1.FetchOffsetsResponse.offsets:type_name -> highwater.v1.CommittedOffset
-	51, // 17: highwater.v1.CommittedOffset.error:type_name -> highwater.v1.ErrorDetail
+	40, // 17: highwater.v1.CommittedOffset.error:type_name -> highwater.v1.ErrorDetail
 	22, // 18: highwater.v1.ResetOffsetsRequest.offsets:type_name -> highwater.v1.OffsetReset
 	17, // 19: highwater.v1.ResetOffsetsResponse.results:type_name -> highwater.v1.GroupOffsetResult
 	3,  // 20: highwater.v1.DeleteOffsetsRequest.topics:type_name -> highwater.v1.TopicPartitions
 	17, // 21: highwater.v1.DeleteOffsetsResponse.results:type_name -> highwater.v1.GroupOffsetResult
 	28, // 22: highwater.v1.ListGroupsResponse.groups:type_name -> highwater.v1.GroupSummary
-	51, // 23: highwater.v1.ListGroupsResponse.errors:type_name -> highwater.v1.ErrorDetail
+	40, // 23: highwater.v1.ListGroupsResponse.errors:type_name -> highwater.v1.ErrorDetail
 	2,  // 24: highwater.v1.GroupSummary.state:type_name -> highwater.v1.GroupState
 	1,  // 25: highwater.v1.GroupSummary.protocol:type_name -> highwater.v1.GroupProtocol
 	29, // 26: highwater.v1.GroupSummary.stall:type_name -> highwater.v1.GroupStall
@@ -4068,58 +3031,37 @@ var file_highwater_v1_group_service_proto_depIdxs = []int32{
 	7,  // 31: highwater.v1.GroupMember.assignment:type_name -> highwater.v1.GroupAssignment
 	7,  // 32: highwater.v1.GroupMember.giving_up:type_name -> highwater.v1.GroupAssignment
 	7,  // 33: highwater.v1.GroupMember.target:type_name -> highwater.v1.GroupAssignment
-	51, // 34: highwater.v1.GroupPartition.error:type_name -> highwater.v1.ErrorDetail
+	40, // 34: highwater.v1.GroupPartition.error:type_name -> highwater.v1.ErrorDetail
 	29, // 35: highwater.v1.GroupPartition.stall:type_name -> highwater.v1.GroupStall
-	39, // 36: highwater.v1.GroupSessionRequest.start:type_name -> highwater.v1.GroupSessionStart
-	52, // 37: highwater.v1.GroupSessionRequest.credit:type_name -> highwater.v1.SubscribeCredit
-	40, // 38: highwater.v1.GroupSessionRequest.commit:type_name -> highwater.v1.GroupSessionCommit
-	41, // 39: highwater.v1.GroupSessionRequest.released:type_name -> highwater.v1.GroupSessionReleased
-	0,  // 40: highwater.v1.GroupSessionStart.assignor:type_name -> highwater.v1.GroupAssignor
-	53, // 41: highwater.v1.GroupSessionStart.position:type_name -> highwater.v1.StartPosition
-	54, // 42: highwater.v1.GroupSessionStart.format:type_name -> highwater.v1.RecordFormat
-	13, // 43: highwater.v1.GroupSessionCommit.offsets:type_name -> highwater.v1.OffsetCommit
-	3,  // 44: highwater.v1.GroupSessionReleased.topics:type_name -> highwater.v1.TopicPartitions
-	43, // 45: highwater.v1.GroupSessionResponse.joined:type_name -> highwater.v1.GroupSessionJoined
-	44, // 46: highwater.v1.GroupSessionResponse.assigned:type_name -> highwater.v1.GroupSessionAssigned
-	46, // 47: highwater.v1.GroupSessionResponse.revoked:type_name -> highwater.v1.GroupSessionRevoked
-	47, // 48: highwater.v1.GroupSessionResponse.push:type_name -> highwater.v1.GroupSessionPush
-	48, // 49: highwater.v1.GroupSessionResponse.committed:type_name -> highwater.v1.GroupSessionCommitted
-	55, // 50: highwater.v1.GroupSessionResponse.warnings:type_name -> highwater.v1.StreamWarning
-	45, // 51: highwater.v1.GroupSessionAssigned.partitions:type_name -> highwater.v1.GroupSessionPartition
-	3,  // 52: highwater.v1.GroupSessionRevoked.topics:type_name -> highwater.v1.TopicPartitions
-	56, // 53: highwater.v1.GroupSessionPush.data:type_name -> highwater.v1.RecordData
-	17, // 54: highwater.v1.GroupSessionCommitted.results:type_name -> highwater.v1.GroupOffsetResult
-	38, // 55: highwater.v1.GroupService.GroupSession:input_type -> highwater.v1.GroupSessionRequest
-	4,  // 56: highwater.v1.GroupService.JoinGroup:input_type -> highwater.v1.JoinGroupRequest
-	8,  // 57: highwater.v1.GroupService.Heartbeat:input_type -> highwater.v1.HeartbeatRequest
-	10, // 58: highwater.v1.GroupService.LeaveGroup:input_type -> highwater.v1.LeaveGroupRequest
-	12, // 59: highwater.v1.GroupService.CommitOffsets:input_type -> highwater.v1.CommitOffsetsRequest
-	15, // 60: highwater.v1.GroupService.CommitStream:input_type -> highwater.v1.CommitStreamRequest
-	18, // 61: highwater.v1.GroupService.FetchOffsets:input_type -> highwater.v1.FetchOffsetsRequest
-	21, // 62: highwater.v1.GroupService.ResetOffsets:input_type -> highwater.v1.ResetOffsetsRequest
-	24, // 63: highwater.v1.GroupService.DeleteOffsets:input_type -> highwater.v1.DeleteOffsetsRequest
-	26, // 64: highwater.v1.GroupService.ListGroups:input_type -> highwater.v1.ListGroupsRequest
-	30, // 65: highwater.v1.GroupService.DescribeGroup:input_type -> highwater.v1.DescribeGroupRequest
-	34, // 66: highwater.v1.GroupService.DeleteGroup:input_type -> highwater.v1.DeleteGroupRequest
-	36, // 67: highwater.v1.GroupService.RemoveGroupMember:input_type -> highwater.v1.RemoveGroupMemberRequest
-	42, // 68: highwater.v1.GroupService.GroupSession:output_type -> highwater.v1.GroupSessionResponse
-	5,  // 69: highwater.v1.GroupService.JoinGroup:output_type -> highwater.v1.JoinGroupResponse
-	9,  // 70: highwater.v1.GroupService.Heartbeat:output_type -> highwater.v1.HeartbeatResponse
-	11, // 71: highwater.v1.GroupService.LeaveGroup:output_type -> highwater.v1.LeaveGroupResponse
-	14, // 72: highwater.v1.GroupService.CommitOffsets:output_type -> highwater.v1.CommitOffsetsResponse
-	16, // 73: highwater.v1.GroupService.CommitStream:output_type -> highwater.v1.CommitStreamResponse
-	19, // 74: highwater.v1.GroupService.FetchOffsets:output_type -> highwater.v1.FetchOffsetsResponse
-	23, // 75: highwater.v1.GroupService.ResetOffsets:output_type -> highwater.v1.ResetOffsetsResponse
-	25, // 76: highwater.v1.GroupService.DeleteOffsets:output_type -> highwater.v1.DeleteOffsetsResponse
-	27, // 77: highwater.v1.GroupService.ListGroups:output_type -> highwater.v1.ListGroupsResponse
-	31, // 78: highwater.v1.GroupService.DescribeGroup:output_type -> highwater.v1.DescribeGroupResponse
-	35, // 79: highwater.v1.GroupService.DeleteGroup:output_type -> highwater.v1.DeleteGroupResponse
-	37, // 80: highwater.v1.GroupService.RemoveGroupMember:output_type -> highwater.v1.RemoveGroupMemberResponse
-	68, // [68:81] is the sub-list for method output_type
-	55, // [55:68] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	4,  // 36: highwater.v1.GroupService.JoinGroup:input_type -> highwater.v1.JoinGroupRequest
+	8,  // 37: highwater.v1.GroupService.Heartbeat:input_type -> highwater.v1.HeartbeatRequest
+	10, // 38: highwater.v1.GroupService.LeaveGroup:input_type -> highwater.v1.LeaveGroupRequest
+	12, // 39: highwater.v1.GroupService.CommitOffsets:input_type -> highwater.v1.CommitOffsetsRequest
+	15, // 40: highwater.v1.GroupService.CommitStream:input_type -> highwater.v1.CommitStreamRequest
+	18, // 41: highwater.v1.GroupService.FetchOffsets:input_type -> highwater.v1.FetchOffsetsRequest
+	21, // 42: highwater.v1.GroupService.ResetOffsets:input_type -> highwater.v1.ResetOffsetsRequest
+	24, // 43: highwater.v1.GroupService.DeleteOffsets:input_type -> highwater.v1.DeleteOffsetsRequest
+	26, // 44: highwater.v1.GroupService.ListGroups:input_type -> highwater.v1.ListGroupsRequest
+	30, // 45: highwater.v1.GroupService.DescribeGroup:input_type -> highwater.v1.DescribeGroupRequest
+	34, // 46: highwater.v1.GroupService.DeleteGroup:input_type -> highwater.v1.DeleteGroupRequest
+	36, // 47: highwater.v1.GroupService.RemoveGroupMember:input_type -> highwater.v1.RemoveGroupMemberRequest
+	5,  // 48: highwater.v1.GroupService.JoinGroup:output_type -> highwater.v1.JoinGroupResponse
+	9,  // 49: highwater.v1.GroupService.Heartbeat:output_type -> highwater.v1.HeartbeatResponse
+	11, // 50: highwater.v1.GroupService.LeaveGroup:output_type -> highwater.v1.LeaveGroupResponse
+	14, // 51: highwater.v1.GroupService.CommitOffsets:output_type -> highwater.v1.CommitOffsetsResponse
+	16, // 52: highwater.v1.GroupService.CommitStream:output_type -> highwater.v1.CommitStreamResponse
+	19, // 53: highwater.v1.GroupService.FetchOffsets:output_type -> highwater.v1.FetchOffsetsResponse
+	23, // 54: highwater.v1.GroupService.ResetOffsets:output_type -> highwater.v1.ResetOffsetsResponse
+	25, // 55: highwater.v1.GroupService.DeleteOffsets:output_type -> highwater.v1.DeleteOffsetsResponse
+	27, // 56: highwater.v1.GroupService.ListGroups:output_type -> highwater.v1.ListGroupsResponse
+	31, // 57: highwater.v1.GroupService.DescribeGroup:output_type -> highwater.v1.DescribeGroupResponse
+	35, // 58: highwater.v1.GroupService.DeleteGroup:output_type -> highwater.v1.DeleteGroupResponse
+	37, // 59: highwater.v1.GroupService.RemoveGroupMember:output_type -> highwater.v1.RemoveGroupMemberResponse
+	48, // [48:60] is the sub-list for method output_type
+	36, // [36:48] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_highwater_v1_group_service_proto_init() }
@@ -4129,7 +3071,6 @@ func file_highwater_v1_group_service_proto_init() {
 	}
 	file_highwater_v1_errors_proto_init()
 	file_highwater_v1_log_service_proto_init()
-	file_highwater_v1_records_proto_init()
 	file_highwater_v1_transaction_service_proto_init()
 	file_highwater_v1_group_service_proto_msgTypes[10].OneofWrappers = []any{}
 	file_highwater_v1_group_service_proto_msgTypes[13].OneofWrappers = []any{
@@ -4138,26 +3079,13 @@ func file_highwater_v1_group_service_proto_init() {
 	}
 	file_highwater_v1_group_service_proto_msgTypes[17].OneofWrappers = []any{}
 	file_highwater_v1_group_service_proto_msgTypes[30].OneofWrappers = []any{}
-	file_highwater_v1_group_service_proto_msgTypes[35].OneofWrappers = []any{
-		(*GroupSessionRequest_Start)(nil),
-		(*GroupSessionRequest_Credit)(nil),
-		(*GroupSessionRequest_Commit)(nil),
-		(*GroupSessionRequest_Released)(nil),
-	}
-	file_highwater_v1_group_service_proto_msgTypes[39].OneofWrappers = []any{
-		(*GroupSessionResponse_Joined)(nil),
-		(*GroupSessionResponse_Assigned)(nil),
-		(*GroupSessionResponse_Revoked)(nil),
-		(*GroupSessionResponse_Push)(nil),
-		(*GroupSessionResponse_Committed)(nil),
-	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_highwater_v1_group_service_proto_rawDesc), len(file_highwater_v1_group_service_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   46,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,7 +21,6 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	GroupService_GroupSession_FullMethodName      = "/highwater.v1.GroupService/GroupSession"
 	GroupService_JoinGroup_FullMethodName         = "/highwater.v1.GroupService/JoinGroup"
 	GroupService_Heartbeat_FullMethodName         = "/highwater.v1.GroupService/Heartbeat"
 	GroupService_LeaveGroup_FullMethodName        = "/highwater.v1.GroupService/LeaveGroup"
@@ -59,50 +58,13 @@ const (
 // A member that is silent for longer than the session timeout loses its partitions. Its later commits are
 // rejected.
 //
-// A client can be a member in one of two ways. With GroupSession, it uses a single stream for everything, and
-// the node reads the records from the leaders of the partitions. With JoinGroup, Heartbeat and LeaveGroup, the
-// client maintains its membership and fetches the records itself.
+// With JoinGroup, Heartbeat and LeaveGroup, a client maintains its membership, and fetches the records itself.
 //
 // Every node accepts every call. Calls are forwarded once, to the group's coordinator (see LogService). While
 // the coordinator is being replaced, the response is LEADER_NOT_AVAILABLE or NOT_LEADER, and the client
 // retries. A failed call ends with a status; see ErrorDetail. UNKNOWN_MEMBER and FENCED_MEMBER mean that the
 // member has lost all its partitions and must rejoin.
 type GroupServiceClient interface {
-	// A complete consumer in one stream.
-	//
-	// The client's first message is "start". The node responds with "joined" once the client is a member. After
-	// that, it sends "assigned" for partitions that the client gains and "revoked" for partitions that the
-	// client must release. Records of an assigned partition follow in offset order. They start at the group's
-	// committed offset, or at start.position if there is none. After "revoked", no more records of the
-	// partition follow unless it is assigned again. A partition whose leader does not respond is assigned later
-	// and does not delay the others.
-	//
-	// When partitions are revoked, the client finishes processing the records that it has received, commits them,
-	// and sends "released". No other member gets the partitions until then, or until the rebalance timeout
-	// expires. The client does not have to wait for the response to the commit, because the node processes
-	// commits and releases in the order in which they were sent. With revoked.is_lost, another member may already
-	// own the partitions, and commits for them are rejected. The node then rejoins the group automatically and
-	// sends the new assignment.
-	//
-	// Credit works as in Subscribe, across the whole stream. Within the credit, the node sends about as many
-	// records ahead as the client processes in a second, so that "revoked" does not wait behind a long backlog. It
-	// learns that rate from commits and returned credit. A client that sends neither for some seconds gets all its
-	// credit. A client that needs more than 2 s for a record or batch should therefore set reports_each_push.
-	//
-	// To leave the group, the client half-closes the stream. Its commits are processed first, and then its
-	// partitions go to other members immediately. If the client has an instance_id, its partitions instead stay
-	// reserved until the session timeout expires, so that a restarted process gets them back.
-	//
-	// If the stream breaks or is cancelled, the member keeps its partitions until the session timeout expires. A
-	// client that reconnects in time with the same member_id continues where it left off, through any node. While
-	// the stream is open, the node keeps the member alive. A client that hangs loses its partitions when it does
-	// not release a partition in time, or lets start.lease_ms pass. The stream breaks if the client answers no
-	// HTTP/2 ping for five minutes, or about 15 s after its machine has vanished.
-	//
-	// While the coordinator is being replaced, the node retries commits for up to 30 s and then rejects them.
-	// Rejected commits are reported in the stream. If the membership fails, the stream ends with a status. If
-	// the node shuts down, it ends with UNAVAILABLE.
-	GroupSession(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[GroupSessionRequest, GroupSessionResponse], error)
 	// Joins a group. The member chooses its own id, so it can safely retry the call if there was no response. It
 	// must not own any partitions when it joins.
 	JoinGroup(ctx context.Context, in *JoinGroupRequest, opts ...grpc.CallOption) (*JoinGroupResponse, error)
@@ -163,19 +125,6 @@ func NewGroupServiceClient(cc grpc.ClientConnInterface) GroupServiceClient {
 	return &groupServiceClient{cc}
 }
 
-func (c *groupServiceClient) GroupSession(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[GroupSessionRequest, GroupSessionResponse], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &GroupService_ServiceDesc.Streams[0], GroupService_GroupSession_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[GroupSessionRequest, GroupSessionResponse]{ClientStream: stream}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type GroupService_GroupSessionClient = grpc.BidiStreamingClient[GroupSessionRequest, GroupSessionResponse]
-
 func (c *groupServiceClient) JoinGroup(ctx context.Context, in *JoinGroupRequest, opts ...grpc.CallOption) (*JoinGroupResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(JoinGroupResponse)
@@ -218,7 +167,7 @@ func (c *groupServiceClient) CommitOffsets(ctx context.Context, in *CommitOffset
 
 func (c *groupServiceClient) CommitStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CommitStreamRequest, CommitStreamResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &GroupService_ServiceDesc.Streams[1], GroupService_CommitStream_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &GroupService_ServiceDesc.Streams[0], GroupService_CommitStream_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -322,50 +271,13 @@ func (c *groupServiceClient) RemoveGroupMember(ctx context.Context, in *RemoveGr
 // A member that is silent for longer than the session timeout loses its partitions. Its later commits are
 // rejected.
 //
-// A client can be a member in one of two ways. With GroupSession, it uses a single stream for everything, and
-// the node reads the records from the leaders of the partitions. With JoinGroup, Heartbeat and LeaveGroup, the
-// client maintains its membership and fetches the records itself.
+// With JoinGroup, Heartbeat and LeaveGroup, a client maintains its membership, and fetches the records itself.
 //
 // Every node accepts every call. Calls are forwarded once, to the group's coordinator (see LogService). While
 // the coordinator is being replaced, the response is LEADER_NOT_AVAILABLE or NOT_LEADER, and the client
 // retries. A failed call ends with a status; see ErrorDetail. UNKNOWN_MEMBER and FENCED_MEMBER mean that the
 // member has lost all its partitions and must rejoin.
 type GroupServiceServer interface {
-	// A complete consumer in one stream.
-	//
-	// The client's first message is "start". The node responds with "joined" once the client is a member. After
-	// that, it sends "assigned" for partitions that the client gains and "revoked" for partitions that the
-	// client must release. Records of an assigned partition follow in offset order. They start at the group's
-	// committed offset, or at start.position if there is none. After "revoked", no more records of the
-	// partition follow unless it is assigned again. A partition whose leader does not respond is assigned later
-	// and does not delay the others.
-	//
-	// When partitions are revoked, the client finishes processing the records that it has received, commits them,
-	// and sends "released". No other member gets the partitions until then, or until the rebalance timeout
-	// expires. The client does not have to wait for the response to the commit, because the node processes
-	// commits and releases in the order in which they were sent. With revoked.is_lost, another member may already
-	// own the partitions, and commits for them are rejected. The node then rejoins the group automatically and
-	// sends the new assignment.
-	//
-	// Credit works as in Subscribe, across the whole stream. Within the credit, the node sends about as many
-	// records ahead as the client processes in a second, so that "revoked" does not wait behind a long backlog. It
-	// learns that rate from commits and returned credit. A client that sends neither for some seconds gets all its
-	// credit. A client that needs more than 2 s for a record or batch should therefore set reports_each_push.
-	//
-	// To leave the group, the client half-closes the stream. Its commits are processed first, and then its
-	// partitions go to other members immediately. If the client has an instance_id, its partitions instead stay
-	// reserved until the session timeout expires, so that a restarted process gets them back.
-	//
-	// If the stream breaks or is cancelled, the member keeps its partitions until the session timeout expires. A
-	// client that reconnects in time with the same member_id continues where it left off, through any node. While
-	// the stream is open, the node keeps the member alive. A client that hangs loses its partitions when it does
-	// not release a partition in time, or lets start.lease_ms pass. The stream breaks if the client answers no
-	// HTTP/2 ping for five minutes, or about 15 s after its machine has vanished.
-	//
-	// While the coordinator is being replaced, the node retries commits for up to 30 s and then rejects them.
-	// Rejected commits are reported in the stream. If the membership fails, the stream ends with a status. If
-	// the node shuts down, it ends with UNAVAILABLE.
-	GroupSession(grpc.BidiStreamingServer[GroupSessionRequest, GroupSessionResponse]) error
 	// Joins a group. The member chooses its own id, so it can safely retry the call if there was no response. It
 	// must not own any partitions when it joins.
 	JoinGroup(context.Context, *JoinGroupRequest) (*JoinGroupResponse, error)
@@ -426,9 +338,6 @@ type GroupServiceServer interface {
 // pointer dereference when methods are called.
 type UnimplementedGroupServiceServer struct{}
 
-func (UnimplementedGroupServiceServer) GroupSession(grpc.BidiStreamingServer[GroupSessionRequest, GroupSessionResponse]) error {
-	return status.Error(codes.Unimplemented, "method GroupSession not implemented")
-}
 func (UnimplementedGroupServiceServer) JoinGroup(context.Context, *JoinGroupRequest) (*JoinGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method JoinGroup not implemented")
 }
@@ -485,13 +394,6 @@ func RegisterGroupServiceServer(s grpc.ServiceRegistrar, srv GroupServiceServer)
 	}
 	s.RegisterService(&GroupService_ServiceDesc, srv)
 }
-
-func _GroupService_GroupSession_Handler(srv interface{}, stream grpc.ServerStream) error {
-	return srv.(GroupServiceServer).GroupSession(&grpc.GenericServerStream[GroupSessionRequest, GroupSessionResponse]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type GroupService_GroupSessionServer = grpc.BidiStreamingServer[GroupSessionRequest, GroupSessionResponse]
 
 func _GroupService_JoinGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(JoinGroupRequest)
@@ -751,12 +653,6 @@ var GroupService_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
-		{
-			StreamName:    "GroupSession",
-			Handler:       _GroupService_GroupSession_Handler,
-			ServerStreams: true,
-			ClientStreams: true,
-		},
 		{
 			StreamName:    "CommitStream",
 			Handler:       _GroupService_CommitStream_Handler,

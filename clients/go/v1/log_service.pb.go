@@ -1459,8 +1459,7 @@ func (x *SubscribePush) GetWarnings() []*StreamWarning {
 // A reason why records do not arrive, although the stream stays open. Clients should log it.
 type StreamWarning struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// NO_CREDIT, UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE or MESSAGE_TOO_LARGE. Later versions may add
-	// names.
+	// NO_CREDIT, LEADER_NOT_AVAILABLE or MESSAGE_TOO_LARGE. Later versions may add names.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// Human-readable message. Programs must not parse it.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`

@@ -3,5 +3,4 @@
 mod consumer;
 mod offsets_beyond_the_end;
 mod plain_calls;
-mod session;
 mod stalls;

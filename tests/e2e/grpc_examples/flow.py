@@ -4,12 +4,9 @@ import os
 import re
 import signal
 from collections.abc import Sequence
-from pathlib import Path
 from typing import NamedTuple
 
 from harness import Cluster, Failure, Program
-
-from grpc_examples.stubs import python_with_stubs
 
 # Each Write has all keys. They cover all partitions, so a fault can leave it half done.
 PARTITIONS, KEYS = 4, 16
@@ -36,14 +33,10 @@ class Outcome(NamedTuple):
 class Flow:
     """Three copies of an example. The writer's input stays open, and the members have none."""
 
-    # A blocked member holds back the other keys.
-    KEYS_THAT_MUST_PASS = 1
-
     def __init__(self, cluster: Cluster, name: str, example: Sequence[object], servers: str) -> None:
         cluster.create_topic(name, PARTITIONS)
         self.name = name
         self._cluster = cluster
-        self._servers = servers
         self._command = [*example, servers, name, name]
         written = cluster.folder / f"{name}.written"
         self._writer = cluster.clients.start(f"{name}-writer", self._command, environment=ENVIRONMENT, output=written)
@@ -53,8 +46,9 @@ class Flow:
 
     def join(self) -> None:
         name = f"{self.name}-member-{len(self._members) + 1}"
-        command, output = self._command_and_output(name)
-        self._members.append(self._cluster.clients.start(name, command, environment=ENVIRONMENT, output=output))
+        # The members append to one file, which therefore shows the order across a hand-over.
+        output = self._cluster.folder / f"{self.name}.processed"
+        self._members.append(self._cluster.clients.start(name, self._command, environment=ENVIRONMENT, output=output))
         self._members[-1].end_input()
 
     def is_shared(self) -> bool:
@@ -82,7 +76,8 @@ class Flow:
         self._marked_line = self._lines
 
     def has_passed_mark(self) -> bool:
-        return len({key for key, line in self._processed() if line >= self._marked_line}) >= self.KEYS_THAT_MUST_PASS
+        """One key is enough, because a blocked member holds back the others."""
+        return any(line >= self._marked_line for _, line in self._processed())
 
     def stop_feeding(self) -> None:
         self._is_feeding = False
@@ -118,10 +113,6 @@ class Flow:
     def accepts(self, outcome: Outcome) -> bool:
         return not (outcome.lost or outcome.written_twice or outcome.processed_twice or outcome.out_of_order)
 
-    def _command_and_output(self, member: str) -> tuple[Sequence[object], Path]:
-        """The members append to one file, which therefore shows the order across a hand-over."""
-        return self._command, self._cluster.folder / f"{self.name}.processed"
-
     def _send(self, end_of_last_value: str = "") -> None:
         self._writer.write_line(" ".join(f"k{key}=<{key}:{self._lines}>" for key in range(KEYS)) + end_of_last_value)
         self._lines += 1
@@ -134,20 +125,6 @@ class Flow:
 
     def _processed(self) -> list[Record]:
         return [record for output in self._outputs() for record in output]
-
-
-class SessionFlow(Flow):
-    """The members use `GroupSession` on plain stubs, and never block. They may repeat records after they have lost their node."""
-
-    KEYS_THAT_MUST_PASS = KEYS
-
-    def accepts(self, outcome: Outcome) -> bool:
-        return super().accepts(outcome._replace(processed_twice=0))
-
-    def _command_and_output(self, member: str) -> tuple[Sequence[object], Path]:
-        """It does not flush each line, so each member needs its own file."""
-        program = [*python_with_stubs(self._cluster.folder), Path(__file__).with_name("session") / "group_consumer.py"]
-        return [*program, self.name, "--group", self.name, "--servers", self._servers], self._cluster.folder / f"{member}.processed"
 
 
 def records_in(text: str) -> list[Record]:

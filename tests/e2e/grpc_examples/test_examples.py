@@ -11,7 +11,7 @@ from functools import partial
 
 from harness import IS_QUICK, ROOT, DevCluster, Failure, NotYet, install, skipped, wait_for
 
-from grpc_examples.flow import Flow, Outcome, SessionFlow
+from grpc_examples.flow import Flow, Outcome
 from grpc_examples.proxies import start_proxies
 
 # By default, longer than a node waits for a ping. Two minutes are also longer than the proxies' timeouts.
@@ -43,8 +43,7 @@ def start_flows(cluster: DevCluster, report: Callable[[str], None]) -> list[Flow
         else:
             report(skipped(f"the gRPC example in {language}", f"{tool} is not installed"))
     routes = {"direct": cluster.addresses("grpc")} | start_proxies(cluster, report)
-    flows = [Flow(cluster, f"{name}-{route}", commands[name], routes[route]) for name in commands for route in routes]
-    return [*flows, SessionFlow(cluster, "python-session", commands["python"], routes["direct"])]
+    return [Flow(cluster, f"{name}-{route}", commands[name], routes[route]) for name in commands for route in routes]
 
 
 def play(cluster: DevCluster, flows: list[Flow]) -> None:

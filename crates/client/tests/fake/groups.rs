@@ -133,15 +133,7 @@ fn results(
 
 #[tonic::async_trait]
 impl GroupService for FakeNode {
-    type GroupSessionStream = ReceiverStream<Result<GroupSessionResponse, Status>>;
     type CommitStreamStream = ReceiverStream<Result<CommitStreamResponse, Status>>;
-
-    async fn group_session(
-        &self,
-        _: Request<Streaming<GroupSessionRequest>>,
-    ) -> Answer<Self::GroupSessionStream> {
-        Err(Status::unimplemented("the fake node has no such call"))
-    }
 
     async fn join_group(&self, request: Request<JoinGroupRequest>) -> Answer<JoinGroupResponse> {
         let request = request.into_inner();

@@ -117,7 +117,6 @@ where
         let (request_stop, response_stop) = (stop(), stop());
         let unary_permit: Arc<UnaryPermit> = Arc::new(Mutex::new(None));
         let aborted = RequestAborted::default();
-        request.extensions_mut().insert(aborted.clone());
         if request.uri().path() == DESCRIBE_CLUSTER
             && let Some(dialled) = request.uri().authority().cloned()
         {

@@ -1,9 +1,6 @@
 //! The `GroupService`: the API for consumer groups.
 
-use std::sync::Arc;
-
 use highwater_gateway::convert::broker_error::status;
-use highwater_gateway::inbound_body::RequestAborted;
 use highwater_listener::connection::ConnectionInfo;
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_server::GroupService;
@@ -12,9 +9,8 @@ use tracing::Instrument as _;
 
 use crate::Api;
 use crate::commit_stream::{self, ANSWERS_WAITING_MAX};
-use crate::group_session::GroupSession;
 use crate::response_stream::heartbeats::Heartbeats;
-use crate::response_stream::{PUSHES_WAITING_MAX, ResponseSender, ResponseStream};
+use crate::response_stream::{ResponseSender, ResponseStream};
 
 #[highwater_macros::grpc_service(
     reset_offsets,
@@ -25,28 +21,7 @@ use crate::response_stream::{PUSHES_WAITING_MAX, ResponseSender, ResponseStream}
     remove_group_member
 )]
 impl GroupService for Api {
-    type GroupSessionStream = ResponseStream<v1::GroupSessionResponse>;
     type CommitStreamStream = ResponseStream<v1::CommitStreamResponse>;
-
-    async fn group_session(
-        &self,
-        request: Request<Streaming<v1::GroupSessionRequest>>,
-    ) -> Result<Response<ResponseStream<v1::GroupSessionResponse>>, Status> {
-        let connection = ConnectionInfo::of(&request);
-        let host = connection.as_ref().and_then(|connection| connection.peer);
-        let (responses, response) = ResponseSender::open(PUSHES_WAITING_MAX, self.outbound.clone(), connection);
-        let session = GroupSession {
-            caller: self.session(&request),
-            random: Arc::clone(self.gateway.random()),
-            host,
-            aborted: request.extensions().get::<RequestAborted>().cloned().unwrap_or_default(),
-            requests: request.into_inner(),
-            responses,
-            stopping: self.stopping.clone(),
-        };
-        tokio::spawn(session.run().in_current_span());
-        Ok(Heartbeats::repeating_joined().add_to(response))
-    }
 
     async fn join_group(
         &self,

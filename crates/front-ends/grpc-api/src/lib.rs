@@ -9,7 +9,6 @@ mod commit_stream;
 mod date_header;
 mod forward_service;
 mod group_service;
-mod group_session;
 mod health;
 mod log_service;
 mod login_layer;

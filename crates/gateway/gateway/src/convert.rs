@@ -20,8 +20,7 @@ use highwater_proto::v1;
 use highwater_records::{BatchHeader, Header};
 use highwater_transactions::Producer;
 use highwater_types::{
-    ClusterId, LeaderEpoch, Offset, PartitionId, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs,
-    TopicId, limits,
+    ClusterId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, TopicId, limits,
 };
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
@@ -102,19 +101,6 @@ pub(crate) fn produce_size(request: &v1::ProduceRequest) -> usize {
         Some(v1::produce_request::Data::Records(records)) => prost::Message::encoded_len(records),
         None => 0,
     }
-}
-
-/// Groups partitions by topic. `partitions` must be sorted. `name_of` returns the name of a partition's topic.
-pub fn by_topic(
-    partitions: &[PartitionId],
-    name_of: impl Fn(&PartitionId) -> String,
-) -> Vec<v1::TopicPartitions> {
-    let topics = partitions.chunk_by(|a, b| a.topic == b.topic).map(|topic| v1::TopicPartitions {
-        topic: name_of(&topic[0]),
-        topic_id: topic[0].topic.to_string(),
-        partitions: topic.iter().map(|partition| partition.index.0).collect(),
-    });
-    topics.collect()
 }
 
 /// Rejects a request with no partitions or with more than [`limits::PARTITIONS_PER_REQUEST_MAX`].

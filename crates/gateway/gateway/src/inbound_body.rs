@@ -48,8 +48,7 @@ pub type UnaryPermit = Mutex<Option<BytesPermit>>;
 /// Completes when the streams of the health and reflection services must end.
 pub type StopFuture = Pin<Box<WaitForCancellationFutureOwned>>;
 
-/// Whether the client aborted its request. To a handler, an aborted request stream looks complete. A handler
-/// that must tell the difference finds this value in the request's extensions.
+/// Whether the client has aborted its request. To a handler, an aborted request stream looks complete.
 #[derive(Debug, Clone, Default)]
 pub struct RequestAborted(Arc<AtomicBool>);
 

@@ -9,11 +9,11 @@
 //! Invariant: each call checks the rights of its session, and no public function returns the broker.
 
 pub mod poll;
-pub mod push_limit;
+mod push_limit;
 pub mod read;
 mod session;
-pub mod start_offset;
-pub mod stream_warnings;
+mod start_offset;
+mod stream_warnings;
 pub mod subscribe;
 
 pub use session::{ReadSession, Readers};

@@ -14,7 +14,7 @@ use highwater_gateway::convert::bytes_or;
 use highwater_gateway::convert::record_format::size_bytes;
 
 /// Time that the other partitions get before a record is sent that may break the stream.
-pub const POSTPONED_FOR: Duration = Duration::from_secs(1);
+pub(crate) const POSTPONED_FOR: Duration = Duration::from_secs(1);
 
 /// Room for the fields around the records, with the longest topic name.
 const ENVELOPE_BYTES: usize = 512;
@@ -23,7 +23,7 @@ const MESSAGE_BYTES_MIN: usize = 1024;
 
 /// The size limits of one stream.
 #[derive(Debug, Clone)]
-pub struct PushLimit {
+pub(crate) struct PushLimit {
     push_bytes_max: usize,
     message: MessageLimit,
     /// The partitions that a client with an unknown limit was warned about.
@@ -31,7 +31,7 @@ pub struct PushLimit {
 }
 
 /// What to do with a record or batch instead of sending it. In both cases, the client gets the warning.
-pub enum Oversized {
+pub(crate) enum Oversized {
     /// Read it again after [`POSTPONED_FOR`].
     Postpone(v1::StreamWarning),
     /// Stop reading its partition.
@@ -40,7 +40,7 @@ pub enum Oversized {
 
 impl PushLimit {
     /// Converts the fields of a stream's first message.
-    pub fn parse(max_push_bytes: u32, max_message_bytes: u32) -> Result<Self, BrokerError> {
+    pub(crate) fn parse(max_push_bytes: u32, max_message_bytes: u32) -> Result<Self, BrokerError> {
         let push_bytes_max = bytes_or(max_push_bytes, limits::PUSH_BYTES_DEFAULT).min(limits::PUSH_BYTES_MAX);
         let (message, warned) = (MessageLimit::of(max_message_bytes), BTreeSet::new());
         match message {
@@ -56,7 +56,7 @@ impl PushLimit {
     }
 
     /// Returns the size limit for reads.
-    pub fn push_bytes_max(&self) -> u32 {
+    pub(crate) fn push_bytes_max(&self) -> u32 {
         u32::try_from(self.push_bytes_max).unwrap_or(u32::MAX)
     }
 
@@ -68,7 +68,7 @@ impl PushLimit {
     }
 
     /// Checks what was read at the offset `from`. Returns `None` if it can be sent.
-    pub fn check(
+    pub(crate) fn check(
         &mut self,
         topic: &str,
         partition: PartitionIndex,

@@ -5,21 +5,21 @@ use highwater_gateway::forward::missing_result;
 use highwater_types::{Offset, PartitionIndex};
 
 /// Maximum number of offset queries for one partition.
-pub const QUERIES_PER_PARTITION_MAX: usize = 3;
+pub(crate) const QUERIES_PER_PARTITION_MAX: usize = 3;
 
 /// Start offset of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StartOffset {
+pub(crate) struct StartOffset {
     /// The first offset to read.
-    pub offset: Offset,
+    pub(crate) offset: Offset,
     /// Number of records that retention deleted before the group read them: those between the committed
     /// offset and `offset`.
-    pub lost_records: u64,
+    pub(crate) lost_records: u64,
 }
 
 /// Returns the queries for one partition: the log start offset, the high watermark and, if the client starts
 /// at a timestamp, the offset for that timestamp.
-pub fn queries(partition: PartitionIndex, position: StartAt) -> Vec<OffsetLookup> {
+pub(crate) fn queries(partition: PartitionIndex, position: StartAt) -> Vec<OffsetLookup> {
     let time = match position {
         StartAt::Time(time) => Some(OffsetQuery::AtTime(time)),
         _ => None,
@@ -29,7 +29,7 @@ pub fn queries(partition: PartitionIndex, position: StartAt) -> Vec<OffsetLookup
 }
 
 /// Chooses the start offset and clamps it to the range between the log start offset and the high watermark.
-pub fn place(
+pub(crate) fn place(
     committed: Option<Offset>,
     position: StartAt,
     found: &[FoundOffset],

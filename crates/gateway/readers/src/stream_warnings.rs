@@ -3,20 +3,17 @@
 use std::collections::BTreeSet;
 
 use highwater_proto::v1;
-use highwater_types::ErrorCode;
-
-use highwater_gateway::Session;
 
 /// A stream can have thousands of partitions with the same problem.
 const LOGGED_MAX: usize = 16;
 
 /// Logs each warning of a stream once, although the client gets it repeatedly.
 #[derive(Debug, Default)]
-pub struct WarningLog(BTreeSet<String>);
+pub(crate) struct WarningLog(BTreeSet<String>);
 
 impl WarningLog {
     /// Logs a warning of the stream that reads for `reader`: a group or a topic.
-    pub fn note(&mut self, reader: &str, warning: &v1::StreamWarning) {
+    pub(crate) fn note(&mut self, reader: &str, warning: &v1::StreamWarning) {
         if self.0.len() < LOGGED_MAX && self.0.insert(warning.message.clone()) {
             tracing::warn!(reader, code = warning.code, "a stream holds back records: {}", warning.message);
         }
@@ -24,18 +21,7 @@ impl WarningLog {
 }
 
 /// Returns the warning for a client without credit.
-pub fn no_credit() -> v1::StreamWarning {
+pub(crate) fn no_credit() -> v1::StreamWarning {
     let message = "the client has no credit: set credit_bytes, and grant each push's charged_bytes again";
     v1::StreamWarning { code: "NO_CREDIT".to_owned(), message: message.to_owned(), ..Default::default() }
-}
-
-/// Returns a warning if a topic does not exist, and the client may know that.
-pub fn missing_topic_warning(session: &Session, topic: &str) -> Option<v1::StreamWarning> {
-    let is_missing = session.cluster().partition_count(topic).is_none() && session.rights().lists_topic(topic);
-    is_missing.then(|| v1::StreamWarning {
-        code: ErrorCode::UnknownTopicOrPartition.name().to_owned(),
-        message: format!("topic {topic} does not exist yet: check its name, or create it"),
-        topic: topic.to_owned(),
-        ..Default::default()
-    })
 }

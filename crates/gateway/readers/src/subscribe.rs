@@ -346,7 +346,7 @@ fn parse(start: v1::SubscribeStart) -> Result<Subscribe, BrokerError> {
 }
 
 /// Converts a start position. The default is the earliest record.
-pub fn position(position: Option<v1::StartPosition>) -> Result<StartAt, BrokerError> {
+pub(crate) fn position(position: Option<v1::StartPosition>) -> Result<StartAt, BrokerError> {
     use v1::start_position::Position;
     match position.and_then(|position| position.position) {
         None => Ok(StartAt::Earliest),

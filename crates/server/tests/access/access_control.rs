@@ -163,11 +163,6 @@ fn request(path: &str) -> Bytes {
             let start = v1::subscribe_request::Message::Start(Default::default());
             v1::SubscribeRequest { message: Some(start) }.encode_to_vec()
         }
-        "GroupSession" => {
-            let start = v1::GroupSessionStart { group: "g".to_owned(), topics: topics(), ..Default::default() };
-            let start = v1::group_session_request::Message::Start(start);
-            v1::GroupSessionRequest { message: Some(start) }.encode_to_vec()
-        }
         "TakeMessages" => {
             let start = v1::take_messages_request::Message::Start(Default::default());
             v1::TakeMessagesRequest { message: Some(start) }.encode_to_vec()

@@ -27,7 +27,6 @@ use tonic::transport::Channel;
 
 use crate::disks::quarantine::node_with_a_damaged_partition;
 use crate::support::clusters::leader;
-use crate::support::group_sessions::{Session, start};
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
 use crate::support::simulated::{Simulated, live};
 use crate::support::{AnyNode, TestNode, append, batch, code, once_led, produce, three_nodes, until_healthy};
@@ -215,7 +214,7 @@ async fn a_repeated_poll_neither_commits_nor_releases_what_the_client_is_process
 }
 
 #[test]
-fn a_waiting_poll_wakes_to_hand_a_partition_to_a_group_session() {
+fn a_waiting_poll_wakes_to_hand_a_partition_to_a_new_member() {
     live(async {
         let node = simulated_orders(2, 3).await;
         let mut member = Member::new(&node).await;
@@ -225,13 +224,13 @@ fn a_waiting_poll_wakes_to_hand_a_partition_to_a_group_session() {
         let joining = async {
             // The poll must be waiting already.
             sleep(Duration::from_millis(300)).await;
-            let mut session = Session::open(&node, start("billing", &["orders"])).await;
-            session.until("it has a partition", |session| session.owned.len() == 1).await;
-            session
+            let mut other = Member::new(&node).await;
+            while other.poll().await.unwrap().owned_partitions == 0 {}
+            other.gets_nothing().await;
         };
         tokio::select! {
             records = member.next() => panic!("{records:?} came again"),
-            session = joining => assert_eq!(session.owned.values().next(), Some(&3)),
+            () = joining => {}
         }
         assert!(began.elapsed() < Duration::from_secs(30));
     });

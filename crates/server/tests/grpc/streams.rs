@@ -1,31 +1,27 @@
-//! Tests `GroupSession` and `Subscribe` with generated stubs: slow and frozen clients, quiet streams, large records and
-//! moving leaders. Tests in which time passes run on a simulated node.
+//! Tests `Subscribe` and other streams with generated stubs: missing credit, quiet streams, large records and moving
+//! leaders. Tests in which time passes run on a simulated node.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use highwater_harness::soon;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
-use highwater_proto::v1::group_session_request::Message as Said;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
-use highwater_proto::v1::start_position::Position;
 use highwater_proto::v1::subscribe_response::Message as Pushed;
 use highwater_proto::{HEARTBEATS_KEY, v1};
 use highwater_storage::disk::SimDisk;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 
 use crate::support::clusters::leader;
-use crate::support::group_sessions::{Session, start};
-use crate::support::simulated::{Simulated, live, live_for, seeded};
+use crate::support::simulated::{Simulated, live, seeded};
 use crate::support::work_queues::Taker;
-use crate::support::{TestNode, append, batch, code, once_led, produce, three_nodes, until_led};
+use crate::support::{TestNode, append, batch, once_led, produce, three_nodes, until_led};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -40,25 +36,6 @@ async fn simulated_orders(batches: u32) -> Simulated {
         once_led(async || log.produce(request.clone()).await).await;
     }
     node
-}
-
-async fn join(node: &Simulated, start: v1::GroupSessionStart) -> Session {
-    let client = GroupServiceClient::new(node.channel());
-    Session::begin_with(client, Said::Start(start), "orders".to_owned()).await.expect("open")
-}
-
-/// Handles one message like the Python example: works, commits, grants credit and releases.
-async fn work(session: &mut Session, per_record: Duration) {
-    let before = session.records.len();
-    session.hear().await.expect("it stays a member");
-    if let Some((partition, offset, _)) = session.records[before..].last() {
-        sleep(per_record * u32::try_from(session.records.len() - before).expect("few")).await;
-        session.say_commit(0, &[(*partition, offset + 1)]);
-        session.say(Said::Credit(v1::SubscribeCredit { bytes: session.charged_bytes }));
-    }
-    if !session.revoked.is_empty() {
-        session.release();
-    }
 }
 
 fn all_orders() -> v1::SubscribeStart {
@@ -119,105 +96,9 @@ impl Subscriber {
 }
 
 #[test]
-fn a_slow_member_with_much_credit_hands_over_in_time_and_nothing_is_repeated() {
-    for (ms_per_record, seconds, reports_each_push) in [(5, 12, false), (100, 12, false), (3000, 90, true)] {
-        let per_record = Duration::from_millis(ms_per_record);
-        live_for(seconds * SECOND, async {
-            let node = simulated_orders(10).await;
-            let member = async |delay: Duration| {
-                let end = Instant::now() + seconds * SECOND;
-                sleep(delay).await;
-                let wanted = v1::GroupSessionStart {
-                    rebalance_timeout_ms: 10_000,
-                    reports_each_push,
-                    ..start("g", &["orders"])
-                };
-                let mut session = join(&node, wanted).await;
-                while Instant::now() < end {
-                    work(&mut session, per_record).await;
-                }
-                assert!(session.lost.is_empty() && session.owned.len() == 1 && session.records.len() > 20);
-                session
-            };
-            let (first, second) = tokio::join!(member(Duration::ZERO), member(4 * SECOND));
-            let distinct: BTreeSet<_> = first.records.iter().chain(&second.records).collect();
-            assert_eq!(distinct.len(), first.records.len() + second.records.len());
-        });
-    }
-}
-
-#[test]
-fn members_that_commit_often_rarely_or_never_all_get_their_credit_soon() {
-    live(async {
-        let node = simulated_orders(10).await;
-        for (every, within) in [(1, SECOND), (3000, 6 * SECOND), (usize::MAX, 6 * SECOND)] {
-            let mut session = join(&node, start(&format!("g{every}"), &["orders"])).await;
-            session.until("it has all", |session| session.owned.len() == 2).await;
-            let (began, mut committed) = (Instant::now(), 0);
-            while session.records.len() < 20_000 {
-                session.hear().await.expect("it stays a member");
-                if session.records.len() - committed >= every {
-                    committed = session.records.len();
-                    session.say_commit(0, &Vec::from_iter(session.owned.clone()));
-                }
-            }
-            assert!(began.elapsed() < within, "{every}: {:?}", began.elapsed());
-        }
-    });
-}
-
-#[tokio::test]
-async fn after_a_start_at_the_end_a_resumed_session_and_the_next_owner_skip_nothing() {
-    let nodes = three_nodes().await;
-    nodes[0].create_replicated("orders", 1, 3, &[]).await;
-    let mut log = nodes[0].log().await;
-    let latest = Position::Named(v1::NamedPosition::Latest.into());
-    for (group, position) in [("latest", latest), ("time", Position::TimestampMs(1 << 50))] {
-        let position = Some(v1::StartPosition { position: Some(position) });
-        let wanted = v1::GroupSessionStart { position, ..start(group, &["orders"]) };
-        let mut first = Session::open(&nodes[0], wanted.clone()).await;
-        first.until("it starts", |session| session.owned.len() == 1).await;
-        let resumed = v1::GroupSessionStart { member_id: first.member_id.clone(), ..wanted.clone() };
-        drop(first);
-        let offset = append(&mut log, "orders", 0, b"meanwhile").await;
-        for (node, wanted) in [(&nodes[1], resumed), (&nodes[2], wanted)] {
-            let mut session = Session::open(node, wanted).await;
-            session.until("it starts", |session| session.owned.len() == 1).await;
-            assert_eq!(session.owned[&0], offset, "{group}");
-            session.half_close();
-            session.end().await.expect("it left");
-        }
-    }
-}
-
-#[test]
-fn a_member_keeps_its_partitions_only_while_it_renews_its_lease() {
-    live(async {
-        let node = simulated_orders(0).await;
-        let mut first = join(&node, v1::GroupSessionStart { lease_ms: 5000, ..start("g", &["orders"]) }).await;
-        first.until("it has all", |session| session.owned.len() == 2).await;
-        for _ in 0..8 {
-            sleep(SECOND).await;
-            first.say(Said::Credit(v1::SubscribeCredit { bytes: 0 }));
-        }
-        let frozen = Instant::now();
-        let mut second = join(&node, start("g", &["orders"])).await;
-        second.until("it takes over", |session| session.owned.len() == 2).await;
-        assert!((5..10).contains(&frozen.elapsed().as_secs()), "{:?}", frozen.elapsed());
-        assert_eq!(code(&first.end().await.expect_err("expired")), "FENCED_MEMBER");
-    });
-}
-
-#[test]
-fn a_mistyped_topic_and_a_missing_credit_are_reported() {
+fn a_missing_credit_is_reported() {
     live(async {
         let node = simulated_orders(1).await;
-        let mut session =
-            join(&node, v1::GroupSessionStart { credit_bytes: 0, ..start("g", &["odrers"]) }).await;
-        session.until("it is warned", |session| session.warnings.len() == 2).await;
-        let told: Vec<_> =
-            session.warnings.iter().map(|told| (told.code.as_str(), told.topic.as_str())).collect();
-        assert_eq!(told, [("NO_CREDIT", ""), ("UNKNOWN_TOPIC_OR_PARTITION", "odrers")]);
         for credit_bytes in [0, 1] {
             let mut reader =
                 Subscriber::open(node.channel(), v1::SubscribeStart { credit_bytes, ..all_orders() }).await;
@@ -243,8 +124,6 @@ fn quiet_streams_carry_heartbeats_but_empty_ones_only_on_request() {
         let queue = v1::CreateQueueRequest { name: "tasks".to_owned(), ..Default::default() };
         queues.create_queue(queue).await.expect("created");
         let mut taker = Taker::start(&mut queues, "tasks", 1).await;
-        let mut session = join(&node, start("g", &["orders"])).await;
-        session.until("it has all", |session| session.owned.len() == 2).await;
         let mut reader = Subscriber::open(node.channel(), all_orders()).await;
         let no_batches = stream::pending::<v1::ProduceStreamRequest>;
         let mut plain = log.produce_stream(no_batches()).await.expect("open").into_inner();
@@ -255,7 +134,7 @@ fn quiet_streams_carry_heartbeats_but_empty_ones_only_on_request() {
         let mut replies = replies.expect("open").into_inner();
         let began = Instant::now();
         for _ in 0..3 {
-            assert!(taker.read().await && reader.hear().await && session.hear().await.is_ok());
+            assert!(taker.read().await && reader.hear().await);
             assert_eq!(acks.message().await.expect("open").expect("a heartbeat").result, None);
             assert_eq!(commits.message().await.expect("open").expect("a heartbeat").result, None);
             assert_eq!(replies.message().await.expect("open").expect("a heartbeat").reply, None);
@@ -290,14 +169,6 @@ async fn a_record_above_the_stated_limit_is_named_and_stops_only_its_partition()
     reader.half_close().await;
     assert_eq!((reader.counts, reader.errors[0].code.as_str()), ([1, 3, 0], "MESSAGE_TOO_LARGE"));
     assert_names_large_record(&reader.warnings[0]);
-
-    let mut session =
-        Session::open(&node, v1::GroupSessionStart { max_message_bytes, ..start("g", &["orders"]) }).await;
-    session.until("it is warned", |session| session.records.len() == 4 && !session.warnings.is_empty()).await;
-    assert_names_large_record(&session.warnings[0]);
-    assert_eq!(session.owned.insert(0, 2), Some(1));
-    session.commit_all().await;
-    session.until("it has skipped the record", |session| session.records.len() == 5).await;
 }
 
 #[tokio::test]
@@ -308,11 +179,6 @@ async fn without_a_stated_limit_a_large_record_follows_a_warning_and_the_other_p
     reader.until("the record comes", |reader| reader.counts[0] > 1).await;
     assert_eq!(reader.counts, [2, 3, 0]);
     assert_names_large_record(&reader.warnings[0]);
-
-    let mut session = Session::open(&node, start("g", &["orders"])).await;
-    session.until("the record comes", |session| session.charged_bytes > 5 << 20).await;
-    assert_eq!((session.owned[&0], session.owned[&1]), (2, 3));
-    assert_names_large_record(&session.warnings[0]);
 }
 
 #[tokio::test]

@@ -18,7 +18,6 @@ use highwater_kafka_wire::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
 use highwater_proto::v1::access_service_client::AccessServiceClient;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
-use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
 use highwater_proto::v1::work_service_client::WorkServiceClient;
@@ -221,28 +220,6 @@ fn grpc_consumers_get_the_rate_of_their_quota() {
         }
         let took = start.elapsed();
         assert!(PACED.contains(&took), "{took:?}");
-
-        let session = v1::GroupSessionStart {
-            group: "readers".to_owned(),
-            topics: vec!["orders".to_owned()],
-            credit_bytes: 1 << 30,
-            max_push_bytes: 1,
-            ..Default::default()
-        };
-        let message = Some(v1::group_session_request::Message::Start(session));
-        let requests = stream::iter([v1::GroupSessionRequest { message }]).chain(stream::pending());
-        let mut groups = GroupServiceClient::new(simulated.channel());
-        let mut messages = groups.group_session(requests).await.expect("open").into_inner();
-        let (mut first, mut received) = (None, 0);
-        while received < RECORDS {
-            let message = messages.next().await.expect("a message").expect("never refused");
-            if let Some(v1::group_session_response::Message::Push(push)) = message.message {
-                first.get_or_insert_with(Instant::now);
-                received += push.data.expect("records").batches.len();
-            }
-        }
-        let took = first.expect("records").elapsed();
-        assert!(PACED.contains(&(took + Duration::from_secs(1))), "{took:?}");
     });
 }
 

@@ -11,6 +11,7 @@ use highwater_harness::{eventually, soon, timeout_without_stalls};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_server::{LogService, LogServiceServer};
+use highwater_proto::v1::record_service_client::RecordServiceClient;
 use highwater_server::NodeEnvironment;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
@@ -21,7 +22,6 @@ use tonic::transport::{Channel, Endpoint, Server};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::support::clusters::leader;
-use crate::support::group_sessions::{Session, groups, start};
 use crate::support::{TestNode, append, at, data, describe, until_healthy};
 
 /// Timeout for reads in this test. It is half of the timeout for calls between nodes, so a read that waits for
@@ -228,7 +228,7 @@ async fn a_subscription_leaves_a_hung_leader_for_its_successor() {
 
 /// Returns a group that the third node does not coordinate and will not take over.
 async fn group_within_reach(scene: &Scene) -> String {
-    let mut client = groups(&scene.nodes[1]).await;
+    let mut client = Groups::new(scene.nodes[1].connect().await);
     for number in 0.. {
         let group = format!("g{number}");
         let begun = v1::OffsetCommit { topic: "orders".to_owned(), ..Default::default() };
@@ -284,18 +284,18 @@ async fn until_groups_have_their_leaders(scene: &Scene) {
 }
 
 #[tokio::test]
-async fn a_group_session_reads_from_the_leaders_that_answer() {
+async fn a_member_reads_from_the_leaders_that_answer() {
     let scene = Scene::begin().await;
-    let group = group_within_reach(&scene).await;
-    let session = Session::open(&scene.nodes[0], start(&group, &["orders"]));
-    let mut session =
-        timeout_without_stalls(BEFORE_A_CALL_TIMES_OUT, session).await.expect("no other holds it up");
-    let all = session.until("its records come", |session| {
-        session.records.iter().map(|(partition, _, _)| *partition).collect::<BTreeSet<_>>()
-            == scene.within_reach
-    });
+    let (group, topics) = (group_within_reach(&scene).await, vec!["orders".to_owned()]);
+    let mut request = v1::PollRequest { group, topics, wait_ms: Some(100), ..Default::default() };
+    let (mut client, mut read) = (RecordServiceClient::new(scene.nodes[0].connect().await), BTreeSet::new());
+    let all = async {
+        while read != scene.within_reach {
+            let page = client.poll(request.clone()).await.expect("a page").into_inner();
+            read.extend(page.records.iter().map(|record| record.partition));
+            request.token = page.token;
+        }
+    };
     timeout_without_stalls(BEFORE_A_CALL_TIMES_OUT, all).await.expect("no other holds it up");
-    session.commit_all().await;
-    drop(session);
     scene.end().await;
 }

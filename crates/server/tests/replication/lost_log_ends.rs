@@ -15,7 +15,6 @@ use highwater_storage::disk::SimDisk;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::group_sessions::{Session, start};
 use crate::support::simulated::{Simulated, live, seeded};
 use crate::support::simulated_cluster::SimulatedCluster;
 use crate::support::{AnyNode, TestNode, bounds, code, describe, until_led};
@@ -305,9 +304,7 @@ fn after_a_power_cut_a_group_skips_no_new_record_although_the_log_has_grown_past
         create(&nodes[0], TOPIC, "memory").await;
         let led_by = describe(&nodes[0], TOPIC).await.partitions[0].replica_node_ids[0];
         let leader = nodes.remove(led_by as usize - 1);
-        // Time and commits make the leader sync. So the members join first, and do not commit before the power cut.
-        let mut session = Session::open(&nodes[0], start("streaming", &[TOPIC])).await;
-        session.until("it has the partition", |session| !session.owned.is_empty()).await;
+        // Time and commits make the leader sync. So the member joins first, and does not commit before the power cut.
         let mut poll =
             v1::PollRequest { group: "polling".into(), topics: vec![TOPIC.into()], ..Default::default() };
         write(&leader, 0..1).await;
@@ -316,18 +313,11 @@ fn after_a_power_cut_a_group_skips_no_new_record_although_the_log_has_grown_past
         poll.token = page.token;
         write(&leader, 1..END).await;
         poll_until(&nodes[0], &mut poll, END).await;
-        session.until("it has all records", |session| session.records.len() == END as usize).await;
 
         let leader = cluster.cut_power(leader).await;
         let (_, end) = bounds(&mut leader.log(), TOPIC, 0).await.unwrap();
         assert!(end < END, "the log has lost nothing");
         write(&leader, end..END + 1).await;
         assert!(poll_until(&nodes[0], &mut poll, END + 1).await <= end);
-        session.records.clear();
-        session.owned.insert(0, end);
-        session
-            .until("it has the last record", |session| session.records.last().is_some_and(|last| last.1 == END))
-            .await;
-        assert_eq!(session.records[0].1, end);
     });
 }

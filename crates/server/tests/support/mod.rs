@@ -5,7 +5,6 @@ pub(crate) mod broker_on_store;
 pub(crate) mod captured_log;
 pub(crate) mod clusters;
 pub(crate) mod gated_disk;
-pub(crate) mod group_sessions;
 pub(crate) mod identity_provider;
 pub(crate) mod kafka_client;
 mod memory_network;

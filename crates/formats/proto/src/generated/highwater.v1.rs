@@ -5633,8 +5633,7 @@ pub struct SubscribePush {
 /// A reason why records do not arrive, although the stream stays open. Clients should log it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StreamWarning {
-    /// NO_CREDIT, UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE or MESSAGE_TOO_LARGE. Later versions may add
-    /// names.
+    /// NO_CREDIT, LEADER_NOT_AVAILABLE or MESSAGE_TOO_LARGE. Later versions may add names.
     #[prost(string, tag = "1")]
     pub code: ::prost::alloc::string::String,
     /// Human-readable message. Programs must not parse it.
@@ -9473,232 +9472,6 @@ pub struct RemoveGroupMemberRequest {
 /// The member has been removed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveGroupMemberResponse {}
-/// A message from the consumer.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupSessionRequest {
-    /// Content of the message.
-    #[prost(oneof = "group_session_request::Message", tags = "1, 2, 3, 4")]
-    pub message: ::core::option::Option<group_session_request::Message>,
-}
-/// Nested message and enum types in `GroupSessionRequest`.
-pub mod group_session_request {
-    /// Content of the message.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Message {
-        /// Starts the session. Must be the first message of the stream, and only the first.
-        #[prost(message, tag = "1")]
-        Start(super::GroupSessionStart),
-        /// Additional credit.
-        #[prost(message, tag = "2")]
-        Credit(super::SubscribeCredit),
-        /// Offsets to commit.
-        #[prost(message, tag = "3")]
-        Commit(super::GroupSessionCommit),
-        /// Revoked partitions that the consumer has released.
-        #[prost(message, tag = "4")]
-        Released(super::GroupSessionReleased),
-    }
-}
-/// A consumer and its subscription.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupSessionStart {
-    /// Name of the group.
-    #[prost(string, tag = "1")]
-    pub group: ::prost::alloc::string::String,
-    /// Topics to subscribe to, at least one.
-    #[prost(string, repeated, tag = "2")]
-    pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Empty for a new member. The node then chooses an id. To resume a session after its stream broke, pass the
-    /// member_id of that session. Two open sessions must not use the same id, because both would get the records
-    /// of the same partitions.
-    #[prost(string, tag = "3")]
-    pub member_id: ::prost::alloc::string::String,
-    /// Id of a static member. Empty for a dynamic member. While another member is using it, the response is
-    /// INSTANCE_IN_USE.
-    #[prost(string, tag = "4")]
-    pub instance_id: ::prost::alloc::string::String,
-    /// Human-readable name of the client.
-    #[prost(string, tag = "5")]
-    pub client_id: ::prost::alloc::string::String,
-    /// Assignor that the consumer prefers.
-    #[prost(enumeration = "GroupAssignor", tag = "6")]
-    pub assignor: i32,
-    /// Time that the consumer has to release partitions, in milliseconds. 0 means the node's default (60 s).
-    #[prost(uint32, tag = "7")]
-    pub rebalance_timeout_ms: u32,
-    /// Start position of partitions without a committed offset. Defaults to the earliest record. Partitions that
-    /// were added to a topic after the group had subscribed to the topic always start at their first record. If
-    /// the committed offset no longer exists, reading starts at the log start. If it is above the high watermark,
-    /// reading starts at the high watermark.
-    ///
-    /// With LATEST or a time, the node commits the start offset before it sends "assigned". A resumed session and
-    /// the partition's next owner therefore skip nothing.
-    #[prost(message, optional, tag = "8")]
-    pub position: ::core::option::Option<StartPosition>,
-    /// Initial credit in bytes.
-    #[prost(uint64, tag = "9")]
-    pub credit_bytes: u64,
-    /// Maximum size of a push, in bytes. 0 means the node's default (1 MiB). A batch that exceeds the limit is
-    /// sent in a push of its own.
-    #[prost(uint32, tag = "10")]
-    pub max_push_bytes: u32,
-    /// Format of the returned records.
-    #[prost(enumeration = "RecordFormat", tag = "11")]
-    pub format: i32,
-    /// As in SubscribeStart, except that the partition stays assigned: it waits at a record or batch that does not
-    /// fit, and the warning is repeated. To skip the record, the consumer commits the warning's next_offset.
-    #[prost(uint32, tag = "12")]
-    pub max_message_bytes: u32,
-    /// If the consumer sends nothing for this many milliseconds, it leaves the group as with a half-close, and the
-    /// stream ends with FENCED_MEMBER. An idle consumer renews the lease with a credit of 0 bytes. At least 1000,
-    /// or 0 for no lease. Set it behind a proxy, which answers pings even for a frozen client.
-    #[prost(uint32, tag = "13")]
-    pub lease_ms: u32,
-    /// Promises that the client commits or returns credit after each push, without waiting for more. The node then
-    /// never sends further ahead because of silence, so a record can take up to a third of the rebalance timeout.
-    #[prost(bool, tag = "14")]
-    pub reports_each_push: bool,
-}
-/// Offsets to commit.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupSessionCommit {
-    /// Chosen by the client and returned in the response.
-    #[prost(uint64, tag = "1")]
-    pub correlation_id: u64,
-    /// Offsets to commit. An offset is rejected if its partition is not assigned to the session, or was
-    /// released.
-    #[prost(message, repeated, tag = "2")]
-    pub offsets: ::prost::alloc::vec::Vec<OffsetCommit>,
-}
-/// Partitions that the consumer has released: it no longer processes their records. Partitions that were not
-/// revoked are ignored.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupSessionReleased {
-    /// Partitions that were released.
-    #[prost(message, repeated, tag = "1")]
-    pub topics: ::prost::alloc::vec::Vec<TopicPartitions>,
-}
-/// A message to the consumer.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupSessionResponse {
-    /// Reasons why records do not arrive. They come with "joined", and are repeated every 10 s while they last.
-    #[prost(message, repeated, tag = "6")]
-    pub warnings: ::prost::alloc::vec::Vec<StreamWarning>,
-    /// Content of the message.
-    #[prost(oneof = "group_session_response::Message", tags = "1, 2, 3, 4, 5")]
-    pub message: ::core::option::Option<group_session_response::Message>,
-}
-/// Nested message and enum types in `GroupSessionResponse`.
-pub mod group_session_response {
-    /// Content of the message.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Message {
-        /// The consumer has joined the group.
-        #[prost(message, tag = "1")]
-        Joined(super::GroupSessionJoined),
-        /// Partitions assigned to the consumer.
-        #[prost(message, tag = "2")]
-        Assigned(super::GroupSessionAssigned),
-        /// Partitions that the consumer must release or has lost.
-        #[prost(message, tag = "3")]
-        Revoked(super::GroupSessionRevoked),
-        /// Records of a partition, or its new watermarks.
-        #[prost(message, tag = "4")]
-        Push(super::GroupSessionPush),
-        /// The result of a commit.
-        #[prost(message, tag = "5")]
-        Committed(super::GroupSessionCommitted),
-    }
-}
-/// The consumer has joined the group. Sent again if the group removed the member and the node has rejoined for
-/// it, with a new id. With the same id, it changes nothing: the node repeats it to carry warnings, and after 10 s
-/// of silence, so that proxies keep the stream open.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupSessionJoined {
-    /// Member id of the consumer.
-    #[prost(string, tag = "1")]
-    pub member_id: ::prost::alloc::string::String,
-    /// Time for which the consumer keeps its partitions if the stream breaks, in milliseconds.
-    #[prost(uint32, tag = "2")]
-    pub session_timeout_ms: u32,
-}
-/// Partitions assigned to the consumer.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupSessionAssigned {
-    /// Partitions with their start offsets.
-    #[prost(message, repeated, tag = "1")]
-    pub partitions: ::prost::alloc::vec::Vec<GroupSessionPartition>,
-}
-/// A partition assigned to the consumer.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupSessionPartition {
-    /// Name of the topic.
-    #[prost(string, tag = "1")]
-    pub topic: ::prost::alloc::string::String,
-    /// Id of the topic.
-    #[prost(string, tag = "2")]
-    pub topic_id: ::prost::alloc::string::String,
-    /// Partition index.
-    #[prost(uint32, tag = "3")]
-    pub partition: u32,
-    /// Offset of the first record to be sent.
-    #[prost(int64, tag = "4")]
-    pub start_offset: i64,
-    /// Number of records between the committed offset and start_offset that retention deleted before the group
-    /// read them.
-    #[prost(uint64, tag = "5")]
-    pub lost_records: u64,
-}
-/// Partitions that the consumer must release or has lost.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupSessionRevoked {
-    /// Partitions that the consumer must release or has already lost.
-    #[prost(message, repeated, tag = "1")]
-    pub topics: ::prost::alloc::vec::Vec<TopicPartitions>,
-    /// Whether the partitions are already lost, because the consumer was silent for too long or the topic was
-    /// deleted.
-    #[prost(bool, tag = "2")]
-    pub is_lost: bool,
-    /// Time that the consumer has to release the partitions, in milliseconds. If it takes longer, it loses all its
-    /// partitions. 0 if the partitions are already lost.
-    #[prost(uint32, tag = "3")]
-    pub deadline_ms: u32,
-}
-/// Records of a partition, or its new watermarks.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupSessionPush {
-    /// Name of the topic.
-    #[prost(string, tag = "1")]
-    pub topic: ::prost::alloc::string::String,
-    /// Id of the topic.
-    #[prost(string, tag = "2")]
-    pub topic_id: ::prost::alloc::string::String,
-    /// Partition index.
-    #[prost(uint32, tag = "3")]
-    pub partition: u32,
-    /// Records. After processing them, the consumer commits their next_offset.
-    #[prost(message, optional, tag = "4")]
-    pub data: ::core::option::Option<RecordData>,
-    /// Credit that this push has used, as in Subscribe.
-    #[prost(uint64, tag = "5")]
-    pub charged_bytes: u64,
-    /// Number of later offsets that can be read now: high_watermark - next_offset. See also data.held_back.
-    #[prost(uint64, tag = "6")]
-    pub lag: u64,
-    /// Number of records directly before these that retention deleted before the session could read them.
-    #[prost(uint64, tag = "7")]
-    pub lost_records: u64,
-}
-/// The result of a commit.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupSessionCommitted {
-    /// The correlation_id of the commit.
-    #[prost(uint64, tag = "1")]
-    pub correlation_id: u64,
-    /// One result per offset, in the order of the commit.
-    #[prost(message, repeated, tag = "2")]
-    pub results: ::prost::alloc::vec::Vec<GroupOffsetResult>,
-}
 /// How a group's partitions are distributed among its members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -9839,9 +9612,7 @@ pub mod group_service_client {
     /// A member that is silent for longer than the session timeout loses its partitions. Its later commits are
     /// rejected.
     ///
-    /// A client can be a member in one of two ways. With GroupSession, it uses a single stream for everything, and
-    /// the node reads the records from the leaders of the partitions. With JoinGroup, Heartbeat and LeaveGroup, the
-    /// client maintains its membership and fetches the records itself.
+    /// With JoinGroup, Heartbeat and LeaveGroup, a client maintains its membership, and fetches the records itself.
     ///
     /// Every node accepts every call. Calls are forwarded once, to the group's coordinator (see LogService). While
     /// the coordinator is being replaced, the response is LEADER_NOT_AVAILABLE or NOT_LEADER, and the client
@@ -9926,66 +9697,6 @@ pub mod group_service_client {
         pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
-        }
-        /// A complete consumer in one stream.
-        ///
-        /// The client's first message is "start". The node responds with "joined" once the client is a member. After
-        /// that, it sends "assigned" for partitions that the client gains and "revoked" for partitions that the
-        /// client must release. Records of an assigned partition follow in offset order. They start at the group's
-        /// committed offset, or at start.position if there is none. After "revoked", no more records of the
-        /// partition follow unless it is assigned again. A partition whose leader does not respond is assigned later
-        /// and does not delay the others.
-        ///
-        /// When partitions are revoked, the client finishes processing the records that it has received, commits them,
-        /// and sends "released". No other member gets the partitions until then, or until the rebalance timeout
-        /// expires. The client does not have to wait for the response to the commit, because the node processes
-        /// commits and releases in the order in which they were sent. With revoked.is_lost, another member may already
-        /// own the partitions, and commits for them are rejected. The node then rejoins the group automatically and
-        /// sends the new assignment.
-        ///
-        /// Credit works as in Subscribe, across the whole stream. Within the credit, the node sends about as many
-        /// records ahead as the client processes in a second, so that "revoked" does not wait behind a long backlog. It
-        /// learns that rate from commits and returned credit. A client that sends neither for some seconds gets all its
-        /// credit. A client that needs more than 2 s for a record or batch should therefore set reports_each_push.
-        ///
-        /// To leave the group, the client half-closes the stream. Its commits are processed first, and then its
-        /// partitions go to other members immediately. If the client has an instance_id, its partitions instead stay
-        /// reserved until the session timeout expires, so that a restarted process gets them back.
-        ///
-        /// If the stream breaks or is cancelled, the member keeps its partitions until the session timeout expires. A
-        /// client that reconnects in time with the same member_id continues where it left off, through any node. While
-        /// the stream is open, the node keeps the member alive. A client that hangs loses its partitions when it does
-        /// not release a partition in time, or lets start.lease_ms pass. The stream breaks if the client answers no
-        /// HTTP/2 ping for five minutes, or about 15 s after its machine has vanished.
-        ///
-        /// While the coordinator is being replaced, the node retries commits for up to 30 s and then rejects them.
-        /// Rejected commits are reported in the stream. If the membership fails, the stream ends with a status. If
-        /// the node shuts down, it ends with UNAVAILABLE.
-        pub async fn group_session(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<
-                Message = super::GroupSessionRequest,
-            >,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::GroupSessionResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.GroupService/GroupSession",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.GroupService", "GroupSession"));
-            self.inner.streaming(req, path, codec).await
         }
         /// Joins a group. The member chooses its own id, so it can safely retry the call if there was no response. It
         /// must not own any partitions when it joins.
@@ -10333,53 +10044,6 @@ pub mod group_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with GroupServiceServer.
     #[async_trait]
     pub trait GroupService: std::marker::Send + std::marker::Sync + 'static {
-        /// Server streaming response type for the GroupSession method.
-        type GroupSessionStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::GroupSessionResponse, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// A complete consumer in one stream.
-        ///
-        /// The client's first message is "start". The node responds with "joined" once the client is a member. After
-        /// that, it sends "assigned" for partitions that the client gains and "revoked" for partitions that the
-        /// client must release. Records of an assigned partition follow in offset order. They start at the group's
-        /// committed offset, or at start.position if there is none. After "revoked", no more records of the
-        /// partition follow unless it is assigned again. A partition whose leader does not respond is assigned later
-        /// and does not delay the others.
-        ///
-        /// When partitions are revoked, the client finishes processing the records that it has received, commits them,
-        /// and sends "released". No other member gets the partitions until then, or until the rebalance timeout
-        /// expires. The client does not have to wait for the response to the commit, because the node processes
-        /// commits and releases in the order in which they were sent. With revoked.is_lost, another member may already
-        /// own the partitions, and commits for them are rejected. The node then rejoins the group automatically and
-        /// sends the new assignment.
-        ///
-        /// Credit works as in Subscribe, across the whole stream. Within the credit, the node sends about as many
-        /// records ahead as the client processes in a second, so that "revoked" does not wait behind a long backlog. It
-        /// learns that rate from commits and returned credit. A client that sends neither for some seconds gets all its
-        /// credit. A client that needs more than 2 s for a record or batch should therefore set reports_each_push.
-        ///
-        /// To leave the group, the client half-closes the stream. Its commits are processed first, and then its
-        /// partitions go to other members immediately. If the client has an instance_id, its partitions instead stay
-        /// reserved until the session timeout expires, so that a restarted process gets them back.
-        ///
-        /// If the stream breaks or is cancelled, the member keeps its partitions until the session timeout expires. A
-        /// client that reconnects in time with the same member_id continues where it left off, through any node. While
-        /// the stream is open, the node keeps the member alive. A client that hangs loses its partitions when it does
-        /// not release a partition in time, or lets start.lease_ms pass. The stream breaks if the client answers no
-        /// HTTP/2 ping for five minutes, or about 15 s after its machine has vanished.
-        ///
-        /// While the coordinator is being replaced, the node retries commits for up to 30 s and then rejects them.
-        /// Rejected commits are reported in the stream. If the membership fails, the stream ends with a status. If
-        /// the node shuts down, it ends with UNAVAILABLE.
-        async fn group_session(
-            &self,
-            request: tonic::Request<tonic::Streaming<super::GroupSessionRequest>>,
-        ) -> std::result::Result<
-            tonic::Response<Self::GroupSessionStream>,
-            tonic::Status,
-        >;
         /// Joins a group. The member chooses its own id, so it can safely retry the call if there was no response. It
         /// must not own any partitions when it joins.
         async fn join_group(
@@ -10528,9 +10192,7 @@ pub mod group_service_server {
     /// A member that is silent for longer than the session timeout loses its partitions. Its later commits are
     /// rejected.
     ///
-    /// A client can be a member in one of two ways. With GroupSession, it uses a single stream for everything, and
-    /// the node reads the records from the leaders of the partitions. With JoinGroup, Heartbeat and LeaveGroup, the
-    /// client maintains its membership and fetches the records itself.
+    /// With JoinGroup, Heartbeat and LeaveGroup, a client maintains its membership, and fetches the records itself.
     ///
     /// Every node accepts every call. Calls are forwarded once, to the group's coordinator (see LogService). While
     /// the coordinator is being replaced, the response is LEADER_NOT_AVAILABLE or NOT_LEADER, and the client
@@ -10612,54 +10274,6 @@ pub mod group_service_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
-                "/highwater.v1.GroupService/GroupSession" => {
-                    #[allow(non_camel_case_types)]
-                    struct GroupSessionSvc<T: GroupService>(pub Arc<T>);
-                    impl<
-                        T: GroupService,
-                    > tonic::server::StreamingService<super::GroupSessionRequest>
-                    for GroupSessionSvc<T> {
-                        type Response = super::GroupSessionResponse;
-                        type ResponseStream = T::GroupSessionStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::GroupSessionRequest>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as GroupService>::group_session(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GroupSessionSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
                 "/highwater.v1.GroupService/JoinGroup" => {
                     #[allow(non_camel_case_types)]
                     struct JoinGroupSvc<T: GroupService>(pub Arc<T>);

@@ -25,18 +25,6 @@ pub(crate) struct Heartbeats<M> {
     after: fn(&M) -> Option<M>,
 }
 
-impl Heartbeats<v1::GroupSessionResponse> {
-    pub(crate) fn repeating_joined() -> Self {
-        Self {
-            current: None,
-            after: |sent| {
-                matches!(sent.message, Some(v1::group_session_response::Message::Joined(_)))
-                    .then(|| v1::GroupSessionResponse { message: sent.message.clone(), warnings: Vec::new() })
-            },
-        }
-    }
-}
-
 impl Heartbeats<v1::TakeMessagesResponse> {
     pub(crate) fn repeating_started() -> Self {
         Self {

@@ -6,7 +6,6 @@ mod multi_leader;
 
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
 use highwater_broker::{Broker, BrokerError, Fetch, FetchPartition, Isolation, LeaderHint};
@@ -65,21 +64,6 @@ impl Session {
     ) -> BoxFuture<'_, Result<(FetchPageResponse, usize), BrokerError>> {
         let fetch = |request| serve(&self.broker, request, FetchFormat::Page);
         Box::pin(self.checked_fetch(request.fetch.unwrap_or_default(), fetch))
-    }
-
-    /// Like [`Session::fetch`], for partitions that have the same leader. `leader` is `None` if it is this node.
-    /// Without `max_message_bytes`, a large record is treated like any other.
-    pub async fn fetch_from(
-        &self,
-        leader: Option<&LeaderHint>,
-        request: v1::FetchRequest,
-    ) -> Result<(v1::FetchResponse, usize), BrokerError> {
-        let fetch = move |request| fetch_from(self.leader_calls(), leader, request);
-        let limited = move |request: v1::FetchRequest| match request.max_message_bytes {
-            0 => fetch(request),
-            _ => fetch_around(&self.broker, request, fetch).boxed(),
-        };
-        self.checked_fetch(request, limited).await
     }
 
     async fn checked_fetch<R, F>(

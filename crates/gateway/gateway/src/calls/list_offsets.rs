@@ -1,11 +1,11 @@
 //! `ListOffsets`: the leader of each partition finds the requested offsets.
 
-use highwater_broker::{BrokerError, FoundOffset, OffsetLookup, TopicRef};
+use highwater_broker::BrokerError;
 use highwater_proto::v1;
 
 use super::authorize::Authorize as _;
 use crate::convert::offsets::{read_lookup, write_result};
-use crate::{Session, convert, to};
+use crate::{Session, convert};
 
 impl Session {
     /// Finds offsets, on whichever nodes lead the partitions.
@@ -19,15 +19,5 @@ impl Session {
         let (id, found) = self.leader_calls().list_offsets_with_id(&topic, &lookups).await?;
         let results = lookups.iter().zip(found).map(|(lookup, found)| write_result(lookup.partition, found));
         Ok(v1::ListOffsetsResponse { topic_id: convert::id_text(id), results: results.collect() })
-    }
-
-    /// Like [`Session::list_offsets`], with the broker's types.
-    pub async fn find_offsets(
-        &self,
-        topic: &TopicRef,
-        lookups: &[OffsetLookup],
-    ) -> Result<Vec<Result<FoundOffset, BrokerError>>, BrokerError> {
-        self.rights.require(to::DescribeTopic, &topic.name)?;
-        self.leader_calls().list_offsets(topic, lookups).await
     }
 }

@@ -1,8 +1,11 @@
 //! Tests members that restart under their names, that an operator removes, or whose topics are deleted.
 
+use std::collections::BTreeSet;
+
 use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
+use highwater_proto::v1::start_position::Position;
 use tokio::time::{Duration, sleep};
 
 use super::{Member, fill, leave, node_with_orders, simulated_orders};
@@ -98,4 +101,36 @@ async fn a_deleted_topic_is_named_and_the_last_one_fails_the_poll_until_it_is_ba
     node.create("refunds", 1, &[]).await;
     append(&mut node.log().await, "refunds", 0, b"again").await;
     assert_eq!(member.next().await, [(0, 0)]);
+}
+
+#[tokio::test]
+async fn a_group_that_starts_at_latest_misses_no_record_of_added_partitions() {
+    let nodes = three_nodes().await;
+    nodes[0].create_replicated("orders", 1, 3, &[]).await;
+    append(&mut nodes[0].log().await, "orders", 0, b"before the group").await;
+    let latest = Position::Named(v1::NamedPosition::Latest.into());
+    // Each new partition gets a record before the group discovers it: first with a member, and then without one.
+    let grow = async |total: u32| {
+        let add =
+            v1::AddPartitionsRequest { topic: "orders".into(), total_partitions: total, ..Default::default() };
+        nodes[0].admin().await.add_partitions(add).await.expect("added");
+        append(&mut nodes[0].log().await, "orders", total - 1, b"new").await;
+    };
+    for (node, added) in [(&nodes[1], 1..8), (&nodes[2], 8..10)] {
+        let mut member = Member::new(node).await;
+        member.request.start = Some(v1::StartPosition { position: Some(latest) });
+        if added.start == 1 {
+            soon("it joins", async { while member.poll().await.unwrap().owned_partitions == 0 {} }).await;
+            member.gets_nothing().await;
+        }
+        for partition in added.clone() {
+            grow(partition + 1).await;
+        }
+        let mut seen = BTreeSet::new();
+        while seen.len() < added.len() {
+            seen.extend(member.next().await);
+        }
+        assert_eq!(seen, added.map(|partition| (partition, 0)).collect());
+        member.commit(leave()).await.unwrap();
+    }
 }
