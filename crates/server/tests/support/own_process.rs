@@ -15,6 +15,9 @@ pub(crate) fn passed_in_own_process(test: impl Fn()) -> bool {
     }
     let (_program, name) = type_name_of_val(&test).split_once("::").expect("the path of a function");
     let mut command = Command::new(env::current_exe().expect("this program"));
+    // By default, glibc keeps large freed blocks for the thread that had them. The peak would then depend on which threads
+    // happen to allocate, and not on what the node holds.
+    command.env("MALLOC_MMAP_THRESHOLD_", "1048576");
     let output = command.args(["--exact", name, "--nocapture"]).env(IS_ALONE, "1").output().expect("it runs");
     let printed = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);
