@@ -39,6 +39,12 @@ type Options struct {
 	StopTimeout time.Duration
 	// NoDiscovery keeps the client from using the cluster's other nodes. Set it to use only a proxy.
 	NoDiscovery bool
+	// Rack is the zone of this process, as in the nodes' setting node.rack. The client prefers a node there, and its
+	// consumers read from that node's replicas.
+	Rack string
+	// Compress sends large requests with gzip. That takes several times as much CPU time, and does not change what is
+	// stored.
+	Compress bool
 	// Logger gets the warnings. By default [slog.Default].
 	Logger *slog.Logger
 }
@@ -48,7 +54,7 @@ type Client struct {
 	nodes        *nodes
 	writer       *writer
 	appendTokens tokenPool[string]
-	putTokens    tokenPool[uint64]
+	putter       *putter
 	stopTimeout  time.Duration
 	// Ends when Close begins.
 	open      context.Context
@@ -66,7 +72,7 @@ func Connect(ctx context.Context, options Options) (*Client, error) {
 		return nil, err
 	}
 	timeout := min(cmp.Or(options.Timeout, 2*time.Minute), forever)
-	nodes := newNodes(profile, timeout, cmp.Or(options.Logger, slog.Default()))
+	nodes := newNodes(profile, timeout, options)
 	admin := pb.NewAdminServiceClient(nodes.within(min(cmp.Or(options.ConnectTimeout, 15*time.Second), forever)))
 	cluster, err := admin.DescribeCluster(ctx, &pb.DescribeClusterRequest{})
 	if err != nil {
@@ -79,7 +85,7 @@ func Connect(ctx context.Context, options Options) (*Client, error) {
 	}
 	client := &Client{
 		nodes: nodes, writer: newWriter(nodes, nil), stopTimeout: cmp.Or(options.StopTimeout, 10*time.Second),
-		transactionalIDs: map[string]*transactionalID{},
+		putter: &putter{nodes: nodes, lines: map[destination]*putLine{}}, transactionalIDs: map[string]*transactionalID{},
 	}
 	client.open, client.stopLoops = context.WithCancel(nodes.life)
 	return client, nil

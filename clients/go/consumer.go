@@ -7,10 +7,9 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
-
-	pb "highwater/v1"
 )
 
 // A join that was given up could be executed after the member has left. Its partitions would then wait for a lease.
@@ -57,19 +56,20 @@ func (c *Client) Consumer(options ConsumerOptions) *Consumer {
 //
 // The handler's context ends [Options.StopTimeout] after that of Run, so that a stop does not interrupt a record.
 func (c *Consumer) Run(ctx context.Context, handler func(context.Context, Record) error) error {
-	return c.run(ctx, 1, func(ctx context.Context, records []*pb.StoredRecord) error {
-		return handler(ctx, recordOf(records[0]))
+	return c.run(ctx, 1, func(ctx context.Context, records []Record) error {
+		return handler(ctx, records[0])
 	})
 }
 
 // RunPages is like [Consumer.Run], in pages. A page is finished as a whole, and must take less than the lease.
 func (c *Consumer) RunPages(ctx context.Context, handler func(context.Context, []Record) error) error {
-	return c.run(ctx, math.MaxInt, func(ctx context.Context, records []*pb.StoredRecord) error {
-		return handler(ctx, recordsOf(records))
+	return c.run(ctx, math.MaxInt, func(ctx context.Context, records []Record) error {
+		// The member needs their offsets, whatever the handler does to the slice.
+		return handler(ctx, slices.Clone(records))
 	})
 }
 
-func (c *Consumer) run(ctx context.Context, count int, handler func(context.Context, []*pb.StoredRecord) error) error {
+func (c *Consumer) run(ctx context.Context, count int, handler func(context.Context, []Record) error) error {
 	member := newMember(c.client.nodes, c.options, count == 1)
 	if !c.member.CompareAndSwap(nil, member) {
 		return newError(ErrInvalidRequest, "the consumer is running already: each goroutine needs its own")
@@ -79,7 +79,7 @@ func (c *Consumer) run(ctx context.Context, count int, handler func(context.Cont
 		defer member.leave(context.WithoutCancel(ctx))
 		for loop.running.Err() == nil {
 			if !member.isReady() {
-				if err := member.advance(loop.fetching); err != nil && loop.fetching.Err() == nil {
+				if err := member.advance(loop.fetching, loop.running.Done()); err != nil && loop.fetching.Err() == nil {
 					return err
 				}
 				continue

@@ -61,6 +61,8 @@ type Error struct {
 
 	causes []error
 	status *status.Status
+	// Whether the node has refused the first attempt at a call, which has therefore had no effect.
+	isOfFirstAttempt bool
 }
 
 // Error returns the message.

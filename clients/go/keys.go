@@ -17,8 +17,6 @@ const (
 	heldBackWaitMs = 200
 	// Hundreds of idle keys should cost the nodes little. A watcher notices a paused node only after this time.
 	watchWaitMs = 15_000
-	// Well below the 256 calls that a connection carries, and nginx's 128.
-	keysPerConnection = 100
 )
 
 // History has the records of a key.
@@ -59,11 +57,11 @@ func (c *Client) Refresh(ctx context.Context, history History) (History, error) 
 	// Two refreshes of one history must not append to the same array.
 	history.Records = slices.Clip(history.Records)
 	for deadline := time.Now().Add(c.nodes.timeout); ; {
-		response, err := nextPage(ctx, c.nodes.within(c.nodes.timeout), request)
+		records, response, err := nextPage(ctx, c.nodes.within(c.nodes.timeout), request)
 		if err != nil {
 			return History{}, err
 		}
-		for _, record := range recordsOf(response.Records) {
+		for _, record := range records {
 			if history.onlyLatest || record.IsErasure() {
 				history.Records = nil
 			}
@@ -107,7 +105,7 @@ func (c *Client) Append(ctx context.Context, ifUnchanged History, records ...New
 		if err != nil {
 			return Written{}, err
 		}
-		encoded = record.appendTo(encoded, options)
+		encoded = appendRecord(encoded, record.Key, record.Value, options)
 	}
 	request.ProtoReflect().SetUnknown(encoded)
 	var hasToken bool
@@ -167,19 +165,13 @@ func (c *Client) Watch(
 		watching, stop := context.WithCancelCause(ctx)
 		defer context.AfterFunc(c.nodes.life, func() { stop(clientClosed()) })()
 		changes := make(chan Record)
-		for some := range slices.Chunk(distinct(keys), keysPerConnection) {
-			// Waiting calls have connections of their own, so that they never hold up a write.
-			over := c.nodes.within(forever)
-			over.lane = c.nodes.openLane()
-			defer c.nodes.closeLane(over.lane)
-			for _, key := range some {
-				request := keyRequest(topic, key, !options.History)
-				if err := c.nodes.spawn(func() { stop(follow(watching, over, request, changes)) }); err != nil {
-					stop(err)
-				}
+		for _, key := range distinct(keys) {
+			request := keyRequest(topic, key, !options.History)
+			request.WaitMs = watchWaitMs
+			if err := c.nodes.spawn(func() { stop(follow(watching, c.nodes.within(forever), request, changes)) }); err != nil {
+				stop(err)
 			}
 		}
-		// This runs before the connections close, which would otherwise look like a failure of the node.
 		defer stop(nil)
 		for {
 			select {
@@ -201,18 +193,17 @@ func (c *Client) Watch(
 
 func follow(ctx context.Context, over retrier, request *pb.ReadRequest, changes chan<- Record) error {
 	for {
-		response, err := nextPage(ctx, over, request)
+		records, _, err := nextPage(ctx, over, request)
 		if err != nil {
 			return err
 		}
-		for _, record := range recordsOf(response.Records) {
+		for _, record := range records {
 			select {
 			case changes <- record:
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}
-		request.WaitMs = watchWaitMs
 	}
 }
 

@@ -1,8 +1,9 @@
 // A member of a consumer group: which records of its page are finished, and when it commits them.
 //
-// It polls with manual_commit, so a record is committed only after the program has finished it. Each poll continues
-// behind the page before, and with a backlog it is sent while the handler still works. Commits follow the clock, and
-// not the pages. Only the consumer's loop and its handler use a member, never both at once.
+// It polls with manual_commit, so a record is committed only after the program has finished it. The answer to that poll
+// divides its partitions into parts. Each part then has a poll waiting at the node with its records, also while the
+// handler works. Commits follow the clock, and not the pages. Only the consumer's loop and its handler use a member,
+// never both at once.
 //
 // Invariant: committed ≤ finished ≤ handedOut ≤ len(page).
 // Invariant: a poll that does not continue is sent only when all finished records are committed, or can no longer be.
@@ -13,6 +14,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	pb "highwater/v1"
@@ -28,27 +30,47 @@ const (
 )
 
 type member struct {
-	nodes    *nodes
-	options  ConsumerOptions
-	logger   *slog.Logger
+	nodes   *nodes
+	options ConsumerOptions
+	logger  *slog.Logger
+	// Of the last poll that did not continue. Only it stands for all partitions.
 	token    string
 	commitAt time.Time
 
-	// The size of the pages that are fetched ahead.
-	aheadRecords uint32
+	// The size of the parts' pages.
+	partRecords uint32
+	// Nil unless the parts are polled.
+	parts *parts
 
-	page                           []*pb.StoredRecord
+	page []Record
+	// The poll that the page has come from.
+	source                         source
 	committed, finished, handedOut int
-	// The token of the last page that is finished but not committed. It also covers the pages before it.
-	uncommittedToken string
-	// Nil unless the next page is on its way.
-	nextPoll *pendingPoll
+	// By part, the token of the last page that is finished but not committed. It also covers the pages before it.
+	uncommitted map[int]string
 }
 
-type pendingPoll struct {
-	cancel context.CancelFunc
-	// The other fields are set once it is closed.
-	done     chan struct{}
+// wholeMember stands for a poll of all parts.
+const wholeMember = -1
+
+type source struct {
+	part  int
+	node  uint64
+	token string
+}
+
+// The parts each have one poll on its way, or its answer in the channel.
+type parts struct {
+	polling context.Context
+	stop    context.CancelFunc
+	polls   sync.WaitGroup
+	answers chan answer
+}
+
+type answer struct {
+	// With the token of the response.
+	source   source
+	records  []Record
 	response *pb.PollResponse
 	err      error
 }
@@ -56,8 +78,9 @@ type pendingPoll struct {
 // A handler that takes single records sees no pages, so that their size is ours to choose.
 func newMember(nodes *nodes, options ConsumerOptions, takesSingleRecords bool) *member {
 	m := &member{nodes: nodes, options: options, logger: nodes.logger.With("group", options.Group)}
-	if m.aheadRecords = options.MaxRecords; m.aheadRecords == 0 && takesSingleRecords {
-		m.aheadRecords = backlogPageRecords
+	m.uncommitted = map[int]string{}
+	if m.partRecords = options.MaxRecords; m.partRecords == 0 && takesSingleRecords {
+		m.partRecords = backlogPageRecords
 	}
 	return m
 }
@@ -72,55 +95,51 @@ func (m *member) scheduleCommit() {
 }
 
 // handOut returns the next records of the page.
-func (m *member) handOut(count int) []*pb.StoredRecord {
+func (m *member) handOut(count int) []Record {
 	m.handedOut = m.finished + min(count, len(m.page)-m.finished)
 	return m.page[m.finished:m.handedOut]
 }
 
 // advance commits what is finished, or gets the next page.
-func (m *member) advance(ctx context.Context) error {
+func (m *member) advance(ctx context.Context, stopped <-chan struct{}) error {
 	if m.finished < len(m.page) {
 		return m.commit(ctx)
 	}
 	m.noteFinishedPage()
-	if m.nextPoll != nil {
-		<-m.nextPoll.done
-		return m.acceptIfContinued(ctx, m.nextPoll.response, m.nextPoll.err)
-	}
-	if m.isCommitDue() || len(m.page) == 0 {
+	if m.isCommitDue() || m.parts == nil {
 		if err := m.commit(ctx); err != nil {
 			return err
 		}
 	}
-	request := m.pollRequest()
-	request.Continues = len(m.page) > 0
-	if m.uncommittedToken != "" {
-		// The poll must not wait beyond the time of the next commit.
-		request.WaitMs = new(milliseconds(time.Until(m.commitAt)))
+	if m.parts == nil {
+		return m.accept(ctx, m.poll(ctx, source{part: wholeMember, token: m.token}))
 	}
-	polled, err := m.nodes.records(forever).Poll(ctx, request)
-	if m.uncommittedToken == "" {
-		m.scheduleCommit()
+	var commitIsDue <-chan time.Time
+	if len(m.uncommitted) > 0 {
+		commitIsDue = time.After(time.Until(m.commitAt))
 	}
-	if request.Continues || err != nil {
-		return m.acceptIfContinued(ctx, polled, err)
+	select {
+	case next := <-m.parts.answers:
+		return m.accept(ctx, next)
+	case <-commitIsDue:
+	case <-stopped:
 	}
-	return m.accept(ctx, polled)
+	return nil
 }
 
 func (m *member) noteFinishedPage() {
 	if m.committed < m.finished && m.finished == len(m.page) {
-		m.uncommittedToken, m.committed = m.token, m.finished
+		m.uncommitted[m.source.part], m.committed = m.source.token, m.finished
 	}
 }
 
-// dropPage lets the next poll start at the group's offsets.
-func (m *member) dropPage() {
-	if m.nextPoll != nil {
-		m.nextPoll.cancel()
-		<-m.nextPoll.done
+// dropPages lets the next poll start at the group's offsets.
+func (m *member) dropPages() {
+	if m.parts != nil {
+		m.parts.stop()
+		m.parts.polls.Wait()
 	}
-	m.page, m.nextPoll, m.committed, m.finished, m.handedOut = nil, nil, 0, 0, 0
+	m.page, m.parts, m.committed, m.finished, m.handedOut = nil, nil, 0, 0, 0
 }
 
 // commit commits all that is finished. It renews the lease unless a poll follows.
@@ -135,48 +154,64 @@ func (m *member) commit(ctx context.Context) error {
 			m.committed = m.finished
 		}
 		if response.GetShouldPoll() {
-			m.dropPage()
+			m.dropPages()
 		}
 	}
 	if isMemberLost(err) {
-		m.uncommittedToken = ""
-		m.dropPage()
+		clear(m.uncommitted)
+		m.dropPages()
 		return nil
 	}
 	return err
 }
 
 func (m *member) commitEarlierPages(ctx context.Context, timeout time.Duration) error {
-	if m.uncommittedToken == "" {
-		return nil
+	for part, token := range m.uncommitted {
+		request := &pb.CommitRequest{Group: m.options.Group, Token: token}
+		if _, err := m.nodes.records(timeout).Commit(ctx, request); err != nil {
+			return err
+		}
+		delete(m.uncommitted, part)
 	}
-	_, err := m.nodes.records(timeout).Commit(ctx, &pb.CommitRequest{Group: m.options.Group, Token: m.uncommittedToken})
-	if err == nil {
-		m.uncommittedToken = ""
-	}
-	return err
+	return nil
 }
 
-func (m *member) pollRequest() *pb.PollRequest {
-	return &pb.PollRequest{
-		Group: m.options.Group, Topics: m.options.Topics, Token: m.token, Start: m.options.Start.position,
+// poll uses only fields that never change.
+func (m *member) poll(ctx context.Context, from source) answer {
+	request := &pb.PollRequest{
+		Group: m.options.Group, Topics: m.options.Topics, Token: from.token, Start: m.options.Start.position,
 		InstanceId: m.options.InstanceID, LeaseMs: milliseconds(m.options.Lease), MaxRecords: m.options.MaxRecords,
 		ManualCommit: true, WaitMs: new(uint32(pollWaitMs)), MaxMessageBytes: messageBytesMax,
-		ClientId: "highwater-client-go",
+		ClientId: "highwater-client-go", WantsParts: true, Rack: m.nodes.rack,
 	}
+	if from.part != wholeMember {
+		request.Continues, request.MaxRecords = true, m.partRecords
+	}
+	response := &pb.PollResponse{}
+	polled := &page{rest: response}
+	err := m.nodes.within(forever).at(from.node).Invoke(ctx, pb.RecordService_Poll_FullMethodName, request, polled)
+	from.token = response.Token
+	return answer{from, polled.records, response, err}
 }
 
-func (m *member) acceptIfContinued(ctx context.Context, polled *pb.PollResponse, err error) error {
-	if !polled.GetIsContinued() {
-		m.dropPage()
-		return err
-	}
-	return m.accept(ctx, polled)
+func (m *member) pollPart(from source) {
+	all := m.parts
+	all.polls.Go(func() { all.answers <- m.poll(all.polling, from) })
 }
 
-func (m *member) accept(ctx context.Context, polled *pb.PollResponse) error {
-	m.dropPage()
-	m.token = polled.Token
+func (m *member) accept(ctx context.Context, next answer) error {
+	polled, isWhole := next.response, next.source.part == wholeMember
+	if next.err != nil || !isWhole && !polled.IsContinued {
+		m.dropPages()
+		return next.err
+	}
+	if len(m.uncommitted) == 0 {
+		m.scheduleCommit()
+	}
+	m.page, m.source, m.committed, m.finished, m.handedOut = nil, next.source, 0, 0, 0
+	if isWhole {
+		m.token = polled.Token
+	}
 	if polled.LeaseExpired {
 		m.logger.Warn("the lease has expired, so some records may come again; if the handler is slow, raise Lease")
 	}
@@ -194,23 +229,16 @@ func (m *member) accept(ctx context.Context, polled *pb.PollResponse) error {
 			return err
 		}
 	}
-	m.page = polled.Records
-	if polled.HasMore {
-		m.pollAhead(ctx)
+	if m.page = next.records; !isWhole {
+		m.pollPart(next.source)
+	} else if len(polled.Parts) > 0 {
+		m.parts = &parts{answers: make(chan answer, len(polled.Parts))}
+		m.parts.polling, m.parts.stop = context.WithCancel(ctx)
+		for place, part := range polled.Parts {
+			m.pollPart(source{place, part.NodeId, part.Token})
+		}
 	}
 	return nil
-}
-
-func (m *member) pollAhead(ctx context.Context) {
-	request := m.pollRequest()
-	request.Continues, request.WaitMs, request.MaxRecords = true, new(uint32(0)), m.aheadRecords
-	ctx, cancel := context.WithCancel(ctx)
-	pending := &pendingPoll{cancel: cancel, done: make(chan struct{})}
-	m.nextPoll = pending
-	go func() {
-		defer close(pending.done)
-		pending.response, pending.err = m.nodes.records(forever).Poll(ctx, request)
-	}()
 }
 
 func (m *member) report(err error) error {
@@ -241,7 +269,7 @@ func (m *member) endTransaction(isCommitted bool) {
 	if isCommitted {
 		m.committed, m.finished = m.handedOut, m.handedOut
 	} else {
-		m.dropPage()
+		m.dropPages()
 	}
 }
 
@@ -256,7 +284,7 @@ func (m *member) leave(ctx context.Context) {
 	m.noteFinishedPage()
 	request := m.commitRequest(m.finished)
 	request.Leave, request.Abandon = true, true
-	m.dropPage()
+	m.dropPages()
 	err := m.commitEarlierPages(ctx, leaveTimeout)
 	if err == nil {
 		_, err = m.nodes.records(leaveTimeout).Commit(ctx, request)
@@ -268,7 +296,7 @@ func (m *member) leave(ctx context.Context) {
 
 // commitRequest commits the first records of the page.
 func (m *member) commitRequest(count int) *pb.CommitRequest {
-	request := &pb.CommitRequest{Group: m.options.Group, Token: m.token, Abandon: count < len(m.page)}
+	request := &pb.CommitRequest{Group: m.options.Group, Token: m.source.token, Abandon: count < len(m.page)}
 	if !request.Abandon {
 		return request
 	}

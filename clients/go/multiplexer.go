@@ -1,4 +1,4 @@
-// Sends the small calls for keys on one stream to each node, where they cost less than unary calls.
+// Sends small writes, and the reads of keys, on one stream to each node, where they cost less than unary calls.
 //
 // The stream is only a shortcut. While it is not open or has no room, and if it breaks, a call goes by itself. So a
 // proxy that ends streams needs no special case.
@@ -6,6 +6,7 @@
 package highwater
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"sync"
@@ -56,7 +57,7 @@ func multiplexedField(request any) protowire.Number {
 		}
 	case *pb.WriteRequest:
 		// With a token, a write can be repeated if the stream breaks.
-		if call.PerKey && call.Token != "" {
+		if call.Token != "" {
 			return writeField
 		}
 	}
@@ -88,8 +89,8 @@ func (m *multiplexer) isOver() bool {
 }
 
 // invoke returns false if the call must go by itself. Its error is a gRPC status.
-func (m *multiplexer) invoke(ctx context.Context, call frozenCall, response proto.Message) (isDone bool, err error) {
-	if len(call.payload) > multiplexedRequestBytesMax {
+func (m *multiplexer) invoke(ctx context.Context, call frozenCall, response any) (isDone bool, err error) {
+	if call.payload.Len() > multiplexedRequestBytesMax {
 		return false, nil
 	}
 	id, answer := m.send(call)
@@ -111,7 +112,7 @@ func (m *multiplexer) invoke(ctx context.Context, call frozenCall, response prot
 func (m *multiplexer) send(call frozenCall) (id uint64, answer chan *pb.MultiplexResponse) {
 	request := &pb.MultiplexRequest{}
 	tag := protowire.AppendTag(nil, call.field, protowire.BytesType)
-	request.ProtoReflect().SetUnknown(protowire.AppendBytes(tag, call.payload))
+	request.ProtoReflect().SetUnknown(protowire.AppendBytes(tag, call.payload.Materialize()))
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
 	if !m.isOpen || len(m.waiting) >= multiplexedCallsMax || len(m.queue) >= multiplexedCallsMax {
@@ -177,12 +178,13 @@ func (m *multiplexer) end() {
 }
 
 // deliver fills the response of a call, or returns the status with which it would have failed by itself.
-func deliver(answered *pb.MultiplexResponse, response proto.Message) error {
+func deliver(answered *pb.MultiplexResponse, response any) error {
 	switch outcome := answered.Outcome.(type) {
 	case *pb.MultiplexResponse_Read:
-		proto.Merge(response, outcome.Read)
+		encoded, err := proto.Marshal(outcome.Read)
+		return cmp.Or(err, decode(encoded, response))
 	case *pb.MultiplexResponse_Write:
-		proto.Merge(response, outcome.Write)
+		proto.Merge(response.(proto.Message), outcome.Write)
 	case *pb.MultiplexResponse_Error:
 		retriable := map[string]string{"retriable": strconv.FormatBool(outcome.Error.Retriable)}
 		failure, err := status.New(codes.Code(answered.StatusCode), outcome.Error.Message).WithDetails(

@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -22,6 +23,8 @@ const (
 	// The node's own limit, so that no record is too large to be read.
 	messageBytesMax   = 64 << 20
 	discoveryInterval = 5 * time.Second
+	// Well below the 256 calls that a connection carries, and nginx's 128.
+	waitingCallsPerLane = 100
 )
 
 var dialOptions = []grpc.DialOption{
@@ -37,13 +40,20 @@ var dialOptions = []grpc.DialOption{
 	grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 20 * time.Second}),
 }
 
-// A lane has one connection to each node, which carries 256 calls at a time. Lane 0 is for all but watchers.
-type lane int64
+// A lane has one connection to each node. Calls that wait never use lane 0, so that they cannot hold up the others.
+type lane int
+
+type link struct {
+	lane    lane
+	address string
+}
 
 type nodes struct {
-	profile *profile
-	timeout time.Duration
-	logger  *slog.Logger
+	profile    *profile
+	timeout    time.Duration
+	logger     *slog.Logger
+	rack       string
+	compresses bool
 	// Ends with close.
 	life       context.Context
 	end        context.CancelFunc
@@ -51,12 +61,15 @@ type nodes struct {
 	goroutines sync.WaitGroup
 
 	mutex        sync.Mutex
-	connections  map[lane]map[string]*grpc.ClientConn
+	connections  map[link]*grpc.ClientConn
 	multiplexers map[string]*multiplexer
-	lastLane     lane
-	addresses    []string
-	clusterID    string
-	current      string
+	// By lane, from lane 1 on.
+	waitingCalls []int
+	// By node id. Empty without discovery, and for a single node.
+	members   map[uint64]*clusterNode
+	addresses []string
+	clusterID string
+	current   string
 	// Whether the current node is known to belong to the cluster. A learned address may have passed to another one.
 	isTrusted bool
 	// When the first answer was due that the current node has not given. Zero if it has answered anything since.
@@ -64,12 +77,14 @@ type nodes struct {
 	warnedAt    time.Time
 }
 
-func newNodes(profile *profile, timeout time.Duration, logger *slog.Logger) *nodes {
+func newNodes(profile *profile, timeout time.Duration, options Options) *nodes {
 	life, end := context.WithCancel(context.Background())
 	return &nodes{
-		profile: profile, timeout: timeout, logger: logger, life: life, end: end,
-		connections: map[lane]map[string]*grpc.ClientConn{0: {}}, multiplexers: map[string]*multiplexer{},
-		addresses: distinct(profile.servers), current: profile.servers[0], isTrusted: true,
+		profile: profile, timeout: timeout, logger: cmp.Or(options.Logger, slog.Default()),
+		rack: options.Rack, compresses: options.Compress, life: life, end: end,
+		connections: map[link]*grpc.ClientConn{}, multiplexers: map[string]*multiplexer{},
+		// Clients with the same list spread over its nodes.
+		addresses: distinct(profile.servers), current: profile.servers[rand.N(len(profile.servers))], isTrusted: true,
 	}
 }
 
@@ -86,54 +101,62 @@ func (n *nodes) spawn(work func()) error {
 	return nil
 }
 
+// spawnAlways is for work that ends at once after close.
+func (n *nodes) spawnAlways(work func()) {
+	if n.spawn(work) != nil {
+		go work()
+	}
+}
+
 func (n *nodes) close() {
 	n.closing.Do(func() {
 		n.mutex.Lock()
 		n.end()
-		lanes := slices.Collect(maps.Keys(n.connections))
+		connections := slices.Collect(maps.Values(n.connections))
 		n.mutex.Unlock()
-		for _, each := range lanes {
-			n.closeLane(each)
+		for _, connection := range connections {
+			_ = connection.Close() // It fails only if it is closed already.
 		}
 		n.goroutines.Wait()
 	})
 }
 
-func (n *nodes) openLane() lane {
+// enterWaitingLane returns a lane that has room for a call that waits, and the function that gives it back.
+func (n *nodes) enterWaitingLane() (entered lane, leave func()) {
 	n.mutex.Lock()
 	defer n.mutex.Unlock()
-	n.lastLane++
-	n.connections[n.lastLane] = map[string]*grpc.ClientConn{}
-	return n.lastLane
-}
-
-func (n *nodes) closeLane(over lane) {
-	n.mutex.Lock()
-	connections := n.connections[over]
-	delete(n.connections, over)
-	n.mutex.Unlock()
-	for _, connection := range connections {
-		_ = connection.Close() // It fails only if it is closed already.
+	place := slices.IndexFunc(n.waitingCalls, func(calls int) bool { return calls < waitingCallsPerLane })
+	if place < 0 {
+		place, n.waitingCalls = len(n.waitingCalls), append(n.waitingCalls, 0)
+	}
+	n.waitingCalls[place]++
+	return lane(place + 1), func() {
+		n.mutex.Lock()
+		defer n.mutex.Unlock()
+		n.waitingCalls[place]--
 	}
 }
 
 func (n *nodes) connection(over lane, address string) (*grpc.ClientConn, *Error) {
 	n.mutex.Lock()
 	defer n.mutex.Unlock()
-	connections := n.connections[over]
-	if n.life.Err() != nil || connections == nil {
+	if n.life.Err() != nil {
 		return nil, clientClosed()
 	}
-	if connections[address] == nil {
-		// With passthrough, each reconnect resolves the name. gRPC's own resolver keeps an answer for 30 seconds.
-		connection, err := grpc.NewClient("passthrough:///"+address, append(slices.Clip(dialOptions),
-			grpc.WithTransportCredentials(n.profile.transport), grpc.WithPerRPCCredentials(n.profile))...)
+	if n.connections[link{over, address}] == nil {
+		connection, err := n.dial(address)
 		if err != nil {
 			return nil, newError(ErrUnavailable, "%v", err)
 		}
-		connections[address] = connection
+		n.connections[link{over, address}] = connection
 	}
-	return connections[address], nil
+	return n.connections[link{over, address}], nil
+}
+
+func (n *nodes) dial(address string) (*grpc.ClientConn, error) {
+	// With passthrough, each reconnect resolves the name. gRPC's own resolver keeps an answer for 30 seconds.
+	return grpc.NewClient("passthrough:///"+address, append(slices.Clip(dialOptions),
+		grpc.WithTransportCredentials(n.profile.transport), grpc.WithPerRPCCredentials(n.profile))...)
 }
 
 // choose returns the node for the next attempt, and the number of nodes.
@@ -147,6 +170,11 @@ func (n *nodes) choose() (address string, isTrusted bool, count int) {
 func (n *nodes) moveOn(failed string) {
 	n.mutex.Lock()
 	defer n.mutex.Unlock()
+	for _, node := range n.members {
+		if node.address == failed {
+			node.isReachable, node.probedAt = false, time.Now()
+		}
+	}
 	if n.current == failed {
 		n.current = n.addresses[(slices.Index(n.addresses, failed)+1)%len(n.addresses)]
 		n.isTrusted, n.silentSince = slices.Contains(n.profile.servers, n.current), time.Time{}
@@ -192,12 +220,22 @@ func (n *nodes) learn(cluster *pb.DescribeClusterResponse) {
 	if !isOutside {
 		external = nil
 	}
-	for _, node := range cluster.Nodes {
-		addresses = append(addresses, cmp.Or(external[node.Address], node.Address))
-	}
 	n.mutex.Lock()
 	defer n.mutex.Unlock()
-	n.clusterID, n.addresses = cluster.ClusterId, distinct(addresses)
+	members := map[uint64]*clusterNode{}
+	for _, node := range cluster.Nodes {
+		address := cmp.Or(external[node.Address], node.Address)
+		addresses = append(addresses, address)
+		known := n.members[node.NodeId]
+		if known == nil || known.address != address {
+			known = &clusterNode{address: address}
+		}
+		if known.rack = node.Rack; len(cluster.Nodes) > 1 {
+			members[node.NodeId] = known
+		}
+	}
+	n.clusterID, n.addresses, n.members = cluster.ClusterId, distinct(addresses), members
+	n.moveToRack()
 }
 
 func (n *nodes) discover() {

@@ -33,7 +33,7 @@ type Page struct {
 // Read returns the records of a topic without a group. An error, also that of the context, is the last element.
 func (c *Client) Read(ctx context.Context, topic string, options ReadOptions) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		for page, err := range c.ReadPages(ctx, topic, options) {
+		for page, err := range c.readPages(ctx, topic, options, backlogPageRecords) {
 			if err != nil {
 				yield(Record{}, err)
 				return
@@ -49,23 +49,28 @@ func (c *Client) Read(ctx context.Context, topic string, options ReadOptions) it
 
 // ReadPages is like [Client.Read], in pages. The last page can be empty.
 func (c *Client) ReadPages(ctx context.Context, topic string, options ReadOptions) iter.Seq2[Page, error] {
+	return c.readPages(ctx, topic, options, 0)
+}
+
+func (c *Client) readPages(ctx context.Context, topic string, options ReadOptions, size uint32) iter.Seq2[Page, error] {
 	return func(yield func(Page, error) bool) {
 		request := &pb.ReadRequest{
 			Topic: topic, Start: options.Start.position, Partitions: options.Partitions, Cursor: options.Cursor,
+			MaxRecords: size,
 		}
 		over := c.nodes.within(c.nodes.timeout)
 		if options.Follow {
 			over.timeout = forever
 		}
 		for {
-			response, err := nextPage(ctx, over, request)
+			records, response, err := nextPage(ctx, over, request)
 			if err != nil {
 				yield(Page{}, err)
 				return
 			}
 			isLast := response.IsAtEnd && !options.Follow
-			if len(response.Records) > 0 || isLast {
-				if !yield(Page{recordsOf(response.Records), response.Cursor}, nil) || isLast {
+			if len(records) > 0 || isLast {
+				if !yield(Page{records, response.Cursor}, nil) || isLast {
 					return
 				}
 			}
@@ -77,17 +82,18 @@ func (c *Client) ReadPages(ctx context.Context, topic string, options ReadOption
 }
 
 // nextPage moves the request's cursor.
-func nextPage(ctx context.Context, over retrier, request *pb.ReadRequest) (*pb.ReadResponse, error) {
+func nextPage(ctx context.Context, over retrier, request *pb.ReadRequest) ([]Record, *pb.ReadResponse, error) {
 	request.MaxMessageBytes = messageBytesMax
-	response, err := pb.NewRecordServiceClient(over).Read(ctx, request)
-	if err != nil {
-		return nil, err
+	response := &pb.ReadResponse{}
+	read := &page{rest: response}
+	if err := over.Invoke(ctx, pb.RecordService_Read_FullMethodName, request, read); err != nil {
+		return nil, nil, err
 	}
 	for _, detail := range response.Errors {
 		if !detail.Retriable {
-			return nil, fromDetail(detail)
+			return nil, nil, fromDetail(detail)
 		}
 	}
 	request.Cursor = response.Cursor
-	return response, nil
+	return read.records, response, nil
 }

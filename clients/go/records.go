@@ -9,16 +9,9 @@ import (
 
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	pb "highwater/v1"
-)
-
-var (
-	recordsField = fieldOf(&pb.WriteRequest{}, "records")
-	keyField     = fieldOf(&pb.NewRecord{}, "key")
-	valueField   = fieldOf(&pb.NewRecord{}, "value")
 )
 
 // Header is a header of a record or a message. Names can repeat.
@@ -106,28 +99,6 @@ func (r NewRecord) encodeOptions(ctx context.Context) ([]byte, error) {
 	return encoded, nil
 }
 
-// appendTo adds the record to the encoded fields of a WriteRequest. A message for each record would cost five
-// allocations.
-func (r NewRecord) appendTo(request, options []byte) []byte {
-	size := len(options) + optionalSize(keyField, r.Key) + optionalSize(valueField, r.Value)
-	request = protowire.AppendVarint(protowire.AppendTag(request, recordsField, protowire.BytesType), uint64(size))
-	return append(appendOptional(appendOptional(request, keyField, r.Key), valueField, r.Value), options...)
-}
-
-func optionalSize(field protowire.Number, content []byte) int {
-	if content == nil {
-		return 0
-	}
-	return protowire.SizeTag(field) + protowire.SizeBytes(len(content))
-}
-
-func appendOptional(message []byte, field protowire.Number, content []byte) []byte {
-	if content == nil {
-		return message
-	}
-	return protowire.AppendBytes(protowire.AppendTag(message, field, protowire.BytesType), content)
-}
-
 // newHeaders adds the context's span, unless the caller passes one on.
 func newHeaders(ctx context.Context, headers []Header) (encoded []*pb.Header) {
 	for _, header := range headers {
@@ -158,23 +129,4 @@ func headersOf(encoded []*pb.Header) (headers []Header) {
 		headers = append(headers, Header{header.Key, header.Value})
 	}
 	return headers
-}
-
-func recordsOf(stored []*pb.StoredRecord) []Record {
-	records := make([]Record, len(stored))
-	for place, each := range stored {
-		records[place] = recordOf(each)
-	}
-	return records
-}
-
-func recordOf(stored *pb.StoredRecord) Record {
-	record := Record{
-		Topic: stored.Topic, Partition: stored.Partition, Offset: stored.Offset,
-		Key: stored.Key, Value: stored.Value, Headers: headersOf(stored.Headers),
-	}
-	if stored.TimestampMs != nil {
-		record.Timestamp = time.UnixMilli(*stored.TimestampMs)
-	}
-	return record
 }

@@ -16,10 +16,11 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding/gzip"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/emptypb"
 
 	pb "highwater/v1"
 )
@@ -38,6 +39,8 @@ const (
 	warningInterval = 5 * time.Second
 	// A learned address can be unreachable from here, for example behind a proxy.
 	probeTimeout = 2 * time.Second
+	// A smaller request fits into a packet anyway.
+	compressedBytesMin = 1400
 	// The timeout of loops. Unlike the largest duration, it cannot overflow in a sum.
 	forever = 100 * 365 * 24 * time.Hour
 )
@@ -50,6 +53,16 @@ type retrier struct {
 	lane    lane
 	// Not for the stubs of a program, whose options and metadata would be lost on a shared stream.
 	multiplexes bool
+	// The id of the node that gets the first attempt if it is reachable, or 0.
+	node uint64
+	// Whether THROTTLED ends the call, if that is the answer to its first attempt.
+	isRefusedIfThrottled bool
+}
+
+// at returns a retrier whose calls go to this node, unless they fail there.
+func (r retrier) at(node uint64) retrier {
+	r.node = node
+	return r
 }
 
 func (n *nodes) within(timeout time.Duration) retrier {
@@ -66,12 +79,27 @@ func (r retrier) Invoke(ctx context.Context, method string, request, response an
 	if err != nil {
 		return err
 	}
+	if frozen.waits {
+		var leave func()
+		r.lane, leave = r.nodes.enterWaitingLane()
+		defer leave()
+	}
 	name, began, attempt := path.Base(method), time.Now(), min(r.attempt, max(r.timeout/3, attemptMin))
 	if deadline, ok := ctx.Deadline(); ok {
 		attempt = min(attempt, max((time.Until(deadline)-extra)/3, attemptMin))
 	}
 	limited, cancel := context.WithTimeout(ctx, r.timeout+extra)
 	defer cancel()
+	if address := r.nodes.direct(r.node); address != "" {
+		// A refusal is repeated too, because the address may have passed to another cluster since its probe.
+		failure := r.try(limited, address, attempt+extra, method, frozen, response, options...)
+		if failure == nil {
+			return nil
+		}
+		if errors.Is(failure, ErrUnavailable) && limited.Err() == nil {
+			r.nodes.moveOn(address)
+		}
+	}
 	problems, timeouts := map[string]string{}, 0
 	last := fromStatus(status.New(codes.DeadlineExceeded, ""))
 	for pause := pauseMin; limited.Err() == nil; pause = min(2*pause, pauseMax) {
@@ -90,8 +118,10 @@ func (r retrier) Invoke(ctx context.Context, method string, request, response an
 			r.nodes.noteAnswer(address)
 			return nil
 		}
-		if !errors.Is(failure, ErrUnavailable) {
+		isFirst := len(problems) == 0
+		if !errors.Is(failure, ErrUnavailable) || isFirst && r.isRefusedIfThrottled && failure.Code == "THROTTLED" {
 			r.nodes.noteAnswer(address)
+			failure.isOfFirstAttempt = isFirst && !errors.Is(failure, ErrClosed)
 			return failure
 		}
 		last = failure
@@ -173,12 +203,15 @@ func (r retrier) try(
 	defer cancel()
 	var isDone bool
 	var err error
-	// The stream belongs to lane 0, because a watcher's lane closes with its watcher.
-	if message, ok := response.(proto.Message); ok && call.field != 0 && r.multiplexes && r.lane == 0 {
-		isDone, err = r.nodes.multiplexer(address, connection).invoke(ctx, call, message)
+	if call.field != 0 && r.multiplexes {
+		isDone, err = r.nodes.multiplexer(address, connection).invoke(ctx, call, response)
 	}
 	if !isDone {
-		err = connection.Invoke(ctx, method, call.message(), response, options...)
+		options = append(slices.Clip(options), grpc.ForceCodecV2(codec{}))
+		if r.nodes.compresses && call.payload.Len() >= compressedBytesMin {
+			options = append(options, grpc.UseCompressor(gzip.Name))
+		}
+		err = connection.Invoke(ctx, method, call, response, options...)
 	}
 	switch {
 	case err == nil:
@@ -205,20 +238,19 @@ func (r retrier) verify(ctx context.Context, address string) *Error {
 
 // A frozenCall is a request that is encoded once, so that all attempts have the same bytes.
 type frozenCall struct {
-	payload []byte
+	payload mem.BufferSlice
 	// See multiplexedField.
 	field protowire.Number
-}
-
-func (call frozenCall) message() proto.Message {
-	// A message without fields of its own is encoded as exactly its unknown fields.
-	message := &emptypb.Empty{}
-	message.ProtoReflect().SetUnknown(call.payload)
-	return message
+	// Whether the node may hold its answer back.
+	waits bool
 }
 
 // freeze also returns the time that the request may take besides that of an ordinary call.
 func freeze(request any) (frozen frozenCall, extra time.Duration, err error) {
+	var records mem.BufferSlice
+	if write, ok := request.(writeWithRecords); ok {
+		request, records = write.WriteRequest, write.records
+	}
 	message, ok := request.(proto.Message)
 	if !ok {
 		return frozen, 0, newError(ErrInvalidRequest, "%T is not a protobuf message", request)
@@ -226,9 +258,10 @@ func freeze(request any) (frozen frozenCall, extra time.Duration, err error) {
 	// gRPC would report text that is not UTF-8 as INTERNAL, which looks like a failure of the node.
 	payload, err := proto.Marshal(message)
 	if err != nil {
-		return frozen, 0, newError(ErrInvalidRequest, "cannot encode the request: %v", err)
+		failure := newError(ErrInvalidRequest, "cannot encode the request: %v", err)
+		failure.isOfFirstAttempt = true
+		return frozen, 0, failure
 	}
-	frozen = frozenCall{payload, multiplexedField(request)}
 	var waitMs uint32
 	switch waiting := request.(type) {
 	case interface{ GetWaitMs() uint32 }:
@@ -236,7 +269,9 @@ func freeze(request any) (frozen frozenCall, extra time.Duration, err error) {
 	case interface{ GetMaxWaitMs() uint32 }:
 		waitMs = waiting.GetMaxWaitMs()
 	}
-	return frozen, time.Duration(waitMs)*time.Millisecond + time.Duration(len(payload))*timePerByte, nil
+	frozen.payload = append(mem.BufferSlice{mem.SliceBuffer(payload)}, records...)
+	frozen.field, frozen.waits = multiplexedField(request), waitMs > 0
+	return frozen, time.Duration(waitMs)*time.Millisecond + time.Duration(frozen.payload.Len())*timePerByte, nil
 }
 
 // report logs a failed attempt. It warns only if the failures last.

@@ -2816,7 +2816,9 @@ type NodeDescription struct {
 	// Id of the node.
 	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// gRPC address for clients, as host:port.
-	Address       string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// Rack of the node. Empty if none is configured.
+	Rack          string `protobuf:"bytes,3,opt,name=rack,proto3" json:"rack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2861,6 +2863,13 @@ func (x *NodeDescription) GetNodeId() uint64 {
 func (x *NodeDescription) GetAddress() string {
 	if x != nil {
 		return x.Address
+	}
+	return ""
+}
+
+func (x *NodeDescription) GetRack() string {
+	if x != nil {
+		return x.Rack
 	}
 	return ""
 }
@@ -7086,10 +7095,11 @@ const file_highwater_v1_admin_service_proto_rawDesc = "" +
 	"\x0fClusterRecovery\x12*\n" +
 	"\x11cluster_id_before\x18\x01 \x01(\tR\x0fclusterIdBefore\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x13\n" +
-	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"D\n" +
+	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"X\n" +
 	"\x0fNodeDescription\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x18\n" +
-	"\aaddress\x18\x02 \x01(\tR\aaddress\"K\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
+	"\x04rack\x18\x03 \x01(\tR\x04rack\"K\n" +
 	"\x17GetClusterStatusRequest\x120\n" +
 	"\x14min_metadata_version\x18\x01 \x01(\x04R\x12minMetadataVersion\"\xbb\a\n" +
 	"\x18GetClusterStatusResponse\x12\x1d\n" +

@@ -74,8 +74,10 @@ type InitWriterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// For its first Write.
 	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// Whether "may_split" of Write has an effect. It has from feature level 22 on.
-	CanSplit      bool `protobuf:"varint,2,opt,name=can_split,json=canSplit,proto3" json:"can_split,omitempty"`
+	// Whether Write can have "may_split" and "may_postpone". It can from feature level 22 on.
+	CanSplit bool `protobuf:"varint,2,opt,name=can_split,json=canSplit,proto3" json:"can_split,omitempty"`
+	// With "can_split": the id of each partition's leader, or 0. A Write to that node is not forwarded.
+	Leaders       []uint64 `protobuf:"varint,3,rep,packed,name=leaders,proto3" json:"leaders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -122,6 +124,13 @@ func (x *InitWriterResponse) GetCanSplit() bool {
 		return x.CanSplit
 	}
 	return false
+}
+
+func (x *InitWriterResponse) GetLeaders() []uint64 {
+	if x != nil {
+		return x.Leaders
+	}
+	return nil
 }
 
 // A record to write.
@@ -238,9 +247,15 @@ type WriteRequest struct {
 	Cursor string `protobuf:"bytes,7,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Lets the node store the records of a partition in up to five batches of max.message.bytes, one after the other.
 	// After a failure, a partition may then have only the first of its records. Needs a token, and no expected_offset.
-	MaySplit      bool `protobuf:"varint,8,opt,name=may_split,json=maySplit,proto3" json:"may_split,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MaySplit bool `protobuf:"varint,8,opt,name=may_split,json=maySplit,proto3" json:"may_split,omitempty"`
+	// Lets the call succeed although some partitions cannot store their records for now: see "postponed" of the response.
+	// Needs a token, and neither a transaction nor expected_offset.
+	MayPostpone bool `protobuf:"varint,9,opt,name=may_postpone,json=mayPostpone,proto3" json:"may_postpone,omitempty"`
+	// With "may_postpone": the records for these partitions are not written, and get the offset -1. Records without a
+	// key go to another partition if there is one. Name the postponed partitions here to keep the order of their records.
+	SkippedPartitions []uint32 `protobuf:"varint,10,rep,packed,name=skipped_partitions,json=skippedPartitions,proto3" json:"skipped_partitions,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *WriteRequest) Reset() {
@@ -329,15 +344,33 @@ func (x *WriteRequest) GetMaySplit() bool {
 	return false
 }
 
+func (x *WriteRequest) GetMayPostpone() bool {
+	if x != nil {
+		return x.MayPostpone
+	}
+	return false
+}
+
+func (x *WriteRequest) GetSkippedPartitions() []uint32 {
+	if x != nil {
+		return x.SkippedPartitions
+	}
+	return nil
+}
+
 // Where the records are.
 type WriteResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The partition of each record, in the order of the request.
 	Partitions []uint32 `protobuf:"varint,1,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
-	// The offset of each record, in the order of the request.
+	// The offset of each record, in the order of the request. -1 if its partition is postponed or skipped.
 	Offsets []int64 `protobuf:"varint,2,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
 	// For the writer's next Write. Empty if the request had no token.
-	Token         string `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"`
+	Token string `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"`
+	// Why partitions have not confirmed their records, which may be stored all the same. Repeat the request with only
+	// the records of these partitions, and ignore the token of that response. Meanwhile, the writer can go on with the
+	// token above, in its other partitions.
+	Postponed     []*ErrorDetail `protobuf:"bytes,4,rep,name=postponed,proto3" json:"postponed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -391,6 +424,13 @@ func (x *WriteResponse) GetToken() string {
 		return x.Token
 	}
 	return ""
+}
+
+func (x *WriteResponse) GetPostponed() []*ErrorDetail {
+	if x != nil {
+		return x.Postponed
+	}
+	return nil
 }
 
 // A record and its place.
@@ -764,7 +804,11 @@ type PollRequest struct {
 	InstanceId string `protobuf:"bytes,11,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	// With manual_commit: asks for the records after those that came with the token, even if those are not committed. A
 	// member can thus get its next page while it works, and commit less often. See "is_continued" of the response.
-	Continues     bool `protobuf:"varint,12,opt,name=continues,proto3" json:"continues,omitempty"`
+	Continues bool `protobuf:"varint,12,opt,name=continues,proto3" json:"continues,omitempty"`
+	// With manual_commit: asks for "parts" in the response.
+	WantsParts bool `protobuf:"varint,13,opt,name=wants_parts,json=wantsParts,proto3" json:"wants_parts,omitempty"`
+	// Rack of the client. Its parts are read from the replicas in that rack, where there are any.
+	Rack          string `protobuf:"bytes,14,opt,name=rack,proto3" json:"rack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -883,6 +927,20 @@ func (x *PollRequest) GetContinues() bool {
 	return false
 }
 
+func (x *PollRequest) GetWantsParts() bool {
+	if x != nil {
+		return x.WantsParts
+	}
+	return false
+}
+
+func (x *PollRequest) GetRack() string {
+	if x != nil {
+		return x.Rack
+	}
+	return ""
+}
+
 // Records for a member, in order within each partition.
 type PollResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -909,8 +967,9 @@ type PollResponse struct {
 	// covers the earlier pages, unless it names offsets. If this is false, as when the member's partitions have changed,
 	// ignore the response: commit what you have finished, and poll with the request's token, without "continues".
 	IsContinued bool `protobuf:"varint,8,opt,name=is_continued,json=isContinued,proto3" json:"is_continued,omitempty"`
-	// Whether further records may be ready.
-	HasMore       bool `protobuf:"varint,9,opt,name=has_more,json=hasMore,proto3" json:"has_more,omitempty"`
+	// With "wants_parts" and without "continues": the member's partitions, divided by the nodes that have their records.
+	// Empty if the member cannot continue yet, and below feature level 22.
+	Parts         []*PollPart `protobuf:"bytes,9,rep,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1001,11 +1060,70 @@ func (x *PollResponse) GetIsContinued() bool {
 	return false
 }
 
-func (x *PollResponse) GetHasMore() bool {
+func (x *PollResponse) GetParts() []*PollPart {
 	if x != nil {
-		return x.HasMore
+		return x.Parts
 	}
-	return false
+	return nil
+}
+
+// Some partitions of a member. It can poll all its parts at the same time, each with "continues" and at its own node.
+//
+// Each response has the token for the part's next Poll and for a Commit. That Commit covers the part's partitions, also
+// their records that came with the member's token. Once a response lacks "is_continued", give all parts up, commit
+// what you have finished, and poll with the member's token.
+type PollPart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For the part's first Poll.
+	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	// The node that need not forward the part's polls, or 0. Any other node serves them too.
+	NodeId        uint64 `protobuf:"varint,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PollPart) Reset() {
+	*x = PollPart{}
+	mi := &file_highwater_v1_record_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PollPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PollPart) ProtoMessage() {}
+
+func (x *PollPart) ProtoReflect() protoreflect.Message {
+	mi := &file_highwater_v1_record_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PollPart.ProtoReflect.Descriptor instead.
+func (*PollPart) Descriptor() ([]byte, []int) {
+	return file_highwater_v1_record_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *PollPart) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *PollPart) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
 }
 
 // Records that a member has processed.
@@ -1036,7 +1154,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_highwater_v1_record_service_proto_msgTypes[10]
+	mi := &file_highwater_v1_record_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1048,7 +1166,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_record_service_proto_msgTypes[10]
+	mi := &file_highwater_v1_record_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1061,7 +1179,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_record_service_proto_rawDescGZIP(), []int{10}
+	return file_highwater_v1_record_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CommitRequest) GetGroup() string {
@@ -1128,7 +1246,7 @@ type ProcessedOffset struct {
 
 func (x *ProcessedOffset) Reset() {
 	*x = ProcessedOffset{}
-	mi := &file_highwater_v1_record_service_proto_msgTypes[11]
+	mi := &file_highwater_v1_record_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1258,7 @@ func (x *ProcessedOffset) String() string {
 func (*ProcessedOffset) ProtoMessage() {}
 
 func (x *ProcessedOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_record_service_proto_msgTypes[11]
+	mi := &file_highwater_v1_record_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1271,7 @@ func (x *ProcessedOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessedOffset.ProtoReflect.Descriptor instead.
 func (*ProcessedOffset) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_record_service_proto_rawDescGZIP(), []int{11}
+	return file_highwater_v1_record_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ProcessedOffset) GetTopic() string {
@@ -1191,7 +1309,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_highwater_v1_record_service_proto_msgTypes[12]
+	mi := &file_highwater_v1_record_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1203,7 +1321,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_highwater_v1_record_service_proto_msgTypes[12]
+	mi := &file_highwater_v1_record_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1216,7 +1334,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_highwater_v1_record_service_proto_rawDescGZIP(), []int{12}
+	return file_highwater_v1_record_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CommitResponse) GetIsPartial() bool {
@@ -1239,10 +1357,11 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\n" +
 	"!highwater/v1/record_service.proto\x12\fhighwater.v1\x1a\x19highwater/v1/errors.proto\x1a\x1ehighwater/v1/log_service.proto\x1a\x1ahighwater/v1/records.proto\x1a&highwater/v1/transaction_service.proto\")\n" +
 	"\x11InitWriterRequest\x12\x14\n" +
-	"\x05topic\x18\x01 \x01(\tR\x05topic\"G\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\"a\n" +
 	"\x12InitWriterResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x1b\n" +
-	"\tcan_split\x18\x02 \x01(\bR\bcanSplit\"\xe9\x01\n" +
+	"\tcan_split\x18\x02 \x01(\bR\bcanSplit\x12\x18\n" +
+	"\aleaders\x18\x03 \x03(\x04R\aleaders\"\xe9\x01\n" +
 	"\tNewRecord\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\fH\x00R\x03key\x88\x01\x01\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\fH\x01R\x05value\x88\x01\x01\x12.\n" +
@@ -1253,7 +1372,7 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\x06_valueB\x0f\n" +
 	"\r_timestamp_msB\f\n" +
 	"\n" +
-	"_partition\"\xc0\x02\n" +
+	"_partition\"\x92\x03\n" +
 	"\fWriteRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x121\n" +
 	"\arecords\x18\x02 \x03(\v2\x17.highwater.v1.NewRecordR\arecords\x12\x14\n" +
@@ -1262,14 +1381,18 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\x0fexpected_offset\x18\x05 \x01(\x03H\x00R\x0eexpectedOffset\x88\x01\x01\x12\x17\n" +
 	"\aper_key\x18\x06 \x01(\bR\x06perKey\x12\x16\n" +
 	"\x06cursor\x18\a \x01(\tR\x06cursor\x12\x1b\n" +
-	"\tmay_split\x18\b \x01(\bR\bmaySplitB\x12\n" +
-	"\x10_expected_offset\"_\n" +
+	"\tmay_split\x18\b \x01(\bR\bmaySplit\x12!\n" +
+	"\fmay_postpone\x18\t \x01(\bR\vmayPostpone\x12-\n" +
+	"\x12skipped_partitions\x18\n" +
+	" \x03(\rR\x11skippedPartitionsB\x12\n" +
+	"\x10_expected_offset\"\x98\x01\n" +
 	"\rWriteResponse\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\rR\n" +
 	"partitions\x12\x18\n" +
 	"\aoffsets\x18\x02 \x03(\x03R\aoffsets\x12\x14\n" +
-	"\x05token\x18\x03 \x01(\tR\x05token\"\x87\x02\n" +
+	"\x05token\x18\x03 \x01(\tR\x05token\x127\n" +
+	"\tpostponed\x18\x04 \x03(\v2\x19.highwater.v1.ErrorDetailR\tpostponed\"\x87\x02\n" +
 	"\fStoredRecord\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\fH\x00R\x03key\x88\x01\x01\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\fH\x01R\x05value\x88\x01\x01\x12.\n" +
@@ -1308,7 +1431,7 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\bonly_key\x18\a \x01(\bR\aonlyKey\x1a>\n" +
 	"\x10NextOffsetsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x97\x03\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcc\x03\n" +
 	"\vPollRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x14\n" +
@@ -1324,9 +1447,12 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	" \x01(\tR\bclientId\x12\x1f\n" +
 	"\vinstance_id\x18\v \x01(\tR\n" +
 	"instanceId\x12\x1c\n" +
-	"\tcontinues\x18\f \x01(\bR\tcontinuesB\n" +
+	"\tcontinues\x18\f \x01(\bR\tcontinues\x12\x1f\n" +
+	"\vwants_parts\x18\r \x01(\bR\n" +
+	"wantsParts\x12\x12\n" +
+	"\x04rack\x18\x0e \x01(\tR\x04rackB\n" +
 	"\n" +
-	"\b_wait_ms\"\xdb\x02\n" +
+	"\b_wait_ms\"\xee\x02\n" +
 	"\fPollResponse\x124\n" +
 	"\arecords\x18\x01 \x03(\v2\x1a.highwater.v1.StoredRecordR\arecords\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12#\n" +
@@ -1335,8 +1461,11 @@ const file_highwater_v1_record_service_proto_rawDesc = "" +
 	"\flost_records\x18\x05 \x01(\x04R\vlostRecords\x12)\n" +
 	"\x10owned_partitions\x18\x06 \x01(\rR\x0fownedPartitions\x12\x1b\n" +
 	"\theld_back\x18\a \x01(\x04R\bheldBack\x12!\n" +
-	"\fis_continued\x18\b \x01(\bR\visContinued\x12\x19\n" +
-	"\bhas_more\x18\t \x01(\bR\ahasMore\"\xfd\x01\n" +
+	"\fis_continued\x18\b \x01(\bR\visContinued\x12,\n" +
+	"\x05parts\x18\t \x03(\v2\x16.highwater.v1.PollPartR\x05parts\"9\n" +
+	"\bPollPart\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\tR\x05token\x12\x17\n" +
+	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\"\xfd\x01\n" +
 	"\rCommitRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12A\n" +
@@ -1375,7 +1504,7 @@ func file_highwater_v1_record_service_proto_rawDescGZIP() []byte {
 	return file_highwater_v1_record_service_proto_rawDescData
 }
 
-var file_highwater_v1_record_service_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_highwater_v1_record_service_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_highwater_v1_record_service_proto_goTypes = []any{
 	(*InitWriterRequest)(nil),  // 0: highwater.v1.InitWriterRequest
 	(*InitWriterResponse)(nil), // 1: highwater.v1.InitWriterResponse
@@ -1387,44 +1516,47 @@ var file_highwater_v1_record_service_proto_goTypes = []any{
 	(*ReadResponse)(nil),       // 7: highwater.v1.ReadResponse
 	(*PollRequest)(nil),        // 8: highwater.v1.PollRequest
 	(*PollResponse)(nil),       // 9: highwater.v1.PollResponse
-	(*CommitRequest)(nil),      // 10: highwater.v1.CommitRequest
-	(*ProcessedOffset)(nil),    // 11: highwater.v1.ProcessedOffset
-	(*CommitResponse)(nil),     // 12: highwater.v1.CommitResponse
-	nil,                        // 13: highwater.v1.ReadResponse.NextOffsetsEntry
-	(*Header)(nil),             // 14: highwater.v1.Header
-	(*TransactionHandle)(nil),  // 15: highwater.v1.TransactionHandle
-	(*StartPosition)(nil),      // 16: highwater.v1.StartPosition
+	(*PollPart)(nil),           // 10: highwater.v1.PollPart
+	(*CommitRequest)(nil),      // 11: highwater.v1.CommitRequest
+	(*ProcessedOffset)(nil),    // 12: highwater.v1.ProcessedOffset
+	(*CommitResponse)(nil),     // 13: highwater.v1.CommitResponse
+	nil,                        // 14: highwater.v1.ReadResponse.NextOffsetsEntry
+	(*Header)(nil),             // 15: highwater.v1.Header
+	(*TransactionHandle)(nil),  // 16: highwater.v1.TransactionHandle
 	(*ErrorDetail)(nil),        // 17: highwater.v1.ErrorDetail
+	(*StartPosition)(nil),      // 18: highwater.v1.StartPosition
 }
 var file_highwater_v1_record_service_proto_depIdxs = []int32{
-	14, // 0: highwater.v1.NewRecord.headers:type_name -> highwater.v1.Header
+	15, // 0: highwater.v1.NewRecord.headers:type_name -> highwater.v1.Header
 	2,  // 1: highwater.v1.WriteRequest.records:type_name -> highwater.v1.NewRecord
-	15, // 2: highwater.v1.WriteRequest.transaction:type_name -> highwater.v1.TransactionHandle
-	14, // 3: highwater.v1.StoredRecord.headers:type_name -> highwater.v1.Header
-	16, // 4: highwater.v1.ReadRequest.start:type_name -> highwater.v1.StartPosition
-	5,  // 5: highwater.v1.ReadResponse.records:type_name -> highwater.v1.StoredRecord
-	17, // 6: highwater.v1.ReadResponse.errors:type_name -> highwater.v1.ErrorDetail
-	13, // 7: highwater.v1.ReadResponse.next_offsets:type_name -> highwater.v1.ReadResponse.NextOffsetsEntry
-	16, // 8: highwater.v1.PollRequest.start:type_name -> highwater.v1.StartPosition
-	5,  // 9: highwater.v1.PollResponse.records:type_name -> highwater.v1.StoredRecord
-	17, // 10: highwater.v1.PollResponse.errors:type_name -> highwater.v1.ErrorDetail
-	15, // 11: highwater.v1.CommitRequest.transaction:type_name -> highwater.v1.TransactionHandle
-	11, // 12: highwater.v1.CommitRequest.offsets:type_name -> highwater.v1.ProcessedOffset
-	0,  // 13: highwater.v1.RecordService.InitWriter:input_type -> highwater.v1.InitWriterRequest
-	3,  // 14: highwater.v1.RecordService.Write:input_type -> highwater.v1.WriteRequest
-	6,  // 15: highwater.v1.RecordService.Read:input_type -> highwater.v1.ReadRequest
-	8,  // 16: highwater.v1.RecordService.Poll:input_type -> highwater.v1.PollRequest
-	10, // 17: highwater.v1.RecordService.Commit:input_type -> highwater.v1.CommitRequest
-	1,  // 18: highwater.v1.RecordService.InitWriter:output_type -> highwater.v1.InitWriterResponse
-	4,  // 19: highwater.v1.RecordService.Write:output_type -> highwater.v1.WriteResponse
-	7,  // 20: highwater.v1.RecordService.Read:output_type -> highwater.v1.ReadResponse
-	9,  // 21: highwater.v1.RecordService.Poll:output_type -> highwater.v1.PollResponse
-	12, // 22: highwater.v1.RecordService.Commit:output_type -> highwater.v1.CommitResponse
-	18, // [18:23] is the sub-list for method output_type
-	13, // [13:18] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	16, // 2: highwater.v1.WriteRequest.transaction:type_name -> highwater.v1.TransactionHandle
+	17, // 3: highwater.v1.WriteResponse.postponed:type_name -> highwater.v1.ErrorDetail
+	15, // 4: highwater.v1.StoredRecord.headers:type_name -> highwater.v1.Header
+	18, // 5: highwater.v1.ReadRequest.start:type_name -> highwater.v1.StartPosition
+	5,  // 6: highwater.v1.ReadResponse.records:type_name -> highwater.v1.StoredRecord
+	17, // 7: highwater.v1.ReadResponse.errors:type_name -> highwater.v1.ErrorDetail
+	14, // 8: highwater.v1.ReadResponse.next_offsets:type_name -> highwater.v1.ReadResponse.NextOffsetsEntry
+	18, // 9: highwater.v1.PollRequest.start:type_name -> highwater.v1.StartPosition
+	5,  // 10: highwater.v1.PollResponse.records:type_name -> highwater.v1.StoredRecord
+	17, // 11: highwater.v1.PollResponse.errors:type_name -> highwater.v1.ErrorDetail
+	10, // 12: highwater.v1.PollResponse.parts:type_name -> highwater.v1.PollPart
+	16, // 13: highwater.v1.CommitRequest.transaction:type_name -> highwater.v1.TransactionHandle
+	12, // 14: highwater.v1.CommitRequest.offsets:type_name -> highwater.v1.ProcessedOffset
+	0,  // 15: highwater.v1.RecordService.InitWriter:input_type -> highwater.v1.InitWriterRequest
+	3,  // 16: highwater.v1.RecordService.Write:input_type -> highwater.v1.WriteRequest
+	6,  // 17: highwater.v1.RecordService.Read:input_type -> highwater.v1.ReadRequest
+	8,  // 18: highwater.v1.RecordService.Poll:input_type -> highwater.v1.PollRequest
+	11, // 19: highwater.v1.RecordService.Commit:input_type -> highwater.v1.CommitRequest
+	1,  // 20: highwater.v1.RecordService.InitWriter:output_type -> highwater.v1.InitWriterResponse
+	4,  // 21: highwater.v1.RecordService.Write:output_type -> highwater.v1.WriteResponse
+	7,  // 22: highwater.v1.RecordService.Read:output_type -> highwater.v1.ReadResponse
+	9,  // 23: highwater.v1.RecordService.Poll:output_type -> highwater.v1.PollResponse
+	13, // 24: highwater.v1.RecordService.Commit:output_type -> highwater.v1.CommitResponse
+	20, // [20:25] is the sub-list for method output_type
+	15, // [15:20] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_highwater_v1_record_service_proto_init() }
@@ -1447,7 +1579,7 @@ func file_highwater_v1_record_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_highwater_v1_record_service_proto_rawDesc), len(file_highwater_v1_record_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,6 +35,8 @@ const (
 	Outcome_OUTCOME_REQUEUE Outcome = 2
 	// The message cannot be processed. It goes to the dead-letter queue if there is one.
 	Outcome_OUTCOME_REJECT Outcome = 3
+	// The worker has not begun with this one of its "extra_messages". It is delivered again, and counts no return.
+	Outcome_OUTCOME_RELEASE Outcome = 4
 )
 
 // Enum value maps for Outcome.
@@ -44,12 +46,14 @@ var (
 		1: "OUTCOME_FINISH",
 		2: "OUTCOME_REQUEUE",
 		3: "OUTCOME_REJECT",
+		4: "OUTCOME_RELEASE",
 	}
 	Outcome_value = map[string]int32{
 		"OUTCOME_UNSPECIFIED": 0,
 		"OUTCOME_FINISH":      1,
 		"OUTCOME_REQUEUE":     2,
 		"OUTCOME_REJECT":      3,
+		"OUTCOME_RELEASE":     4,
 	}
 )
 
@@ -97,7 +101,11 @@ type TakeRequest struct {
 	// Human-readable name of the client. Its first 64 bytes are shown in the description of the queue.
 	ClientId string `protobuf:"bytes,6,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// Virtual host. Empty means "/".
-	VirtualHost   string `protobuf:"bytes,7,opt,name=virtual_host,json=virtualHost,proto3" json:"virtual_host,omitempty"`
+	VirtualHost string `protobuf:"bytes,7,opt,name=virtual_host,json=virtualHost,proto3" json:"virtual_host,omitempty"`
+	// Number of further messages that the worker would keep waiting for its handlers. If it crashes, each counts a
+	// return. So it gets none that has been returned before, and none from a queue with priorities or with a delivery
+	// limit below 2. It also gets none below feature level 22, and at most 1000 messages in all.
+	ExtraMessages uint32 `protobuf:"varint,8,opt,name=extra_messages,json=extraMessages,proto3" json:"extra_messages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -179,6 +187,13 @@ func (x *TakeRequest) GetVirtualHost() string {
 		return x.VirtualHost
 	}
 	return ""
+}
+
+func (x *TakeRequest) GetExtraMessages() uint32 {
+	if x != nil {
+		return x.ExtraMessages
+	}
+	return 0
 }
 
 // Messages for a worker.
@@ -617,7 +632,7 @@ var File_highwater_v1_work_service_proto protoreflect.FileDescriptor
 
 const file_highwater_v1_work_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1fhighwater/v1/work_service.proto\x12\fhighwater.v1\x1a\x19highwater/v1/errors.proto\x1a\x1ahighwater/v1/records.proto\"\xf7\x01\n" +
+	"\x1fhighwater/v1/work_service.proto\x12\fhighwater.v1\x1a\x19highwater/v1/errors.proto\x1a\x1ahighwater/v1/records.proto\"\x9e\x02\n" +
 	"\vTakeRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\fmax_messages\x18\x02 \x01(\rR\vmaxMessages\x12\x1c\n" +
@@ -625,7 +640,8 @@ const file_highwater_v1_work_service_proto_rawDesc = "" +
 	"\blease_ms\x18\x04 \x01(\rR\aleaseMs\x12*\n" +
 	"\x11max_message_bytes\x18\x05 \x01(\rR\x0fmaxMessageBytes\x12\x1b\n" +
 	"\tclient_id\x18\x06 \x01(\tR\bclientId\x12!\n" +
-	"\fvirtual_host\x18\a \x01(\tR\vvirtualHostB\n" +
+	"\fvirtual_host\x18\a \x01(\tR\vvirtualHost\x12%\n" +
+	"\x0eextra_messages\x18\b \x01(\rR\rextraMessagesB\n" +
 	"\n" +
 	"\b_wait_ms\"\x97\x01\n" +
 	"\fTakeResponse\x127\n" +
@@ -658,12 +674,13 @@ const file_highwater_v1_work_service_proto_rawDesc = "" +
 	"\x05error\x18\x05 \x01(\tR\x05error\x12!\n" +
 	"\fvirtual_host\x18\x06 \x01(\tR\vvirtualHost\"7\n" +
 	"\x0eSettleResponse\x12%\n" +
-	"\x0eended_receipts\x18\x01 \x03(\tR\rendedReceipts*_\n" +
+	"\x0eended_receipts\x18\x01 \x03(\tR\rendedReceipts*t\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eOUTCOME_FINISH\x10\x01\x12\x13\n" +
 	"\x0fOUTCOME_REQUEUE\x10\x02\x12\x12\n" +
-	"\x0eOUTCOME_REJECT\x10\x032\xd6\x01\n" +
+	"\x0eOUTCOME_REJECT\x10\x03\x12\x13\n" +
+	"\x0fOUTCOME_RELEASE\x10\x042\xd6\x01\n" +
 	"\vWorkService\x12=\n" +
 	"\x04Take\x12\x19.highwater.v1.TakeRequest\x1a\x1a.highwater.v1.TakeResponse\x12C\n" +
 	"\x06Extend\x12\x1b.highwater.v1.ExtendRequest\x1a\x1c.highwater.v1.ExtendResponse\x12C\n" +

@@ -1,16 +1,17 @@
 // The calls that a program makes, with their options and defaults. The other files have the rules.
 
-import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import { create, toBinary, type DescMessage, type MessageInitShape, type MessageShape } from "@bufbuild/protobuf";
 import { AlreadyExists, KeyChanged, NotFound } from "./errors.js";
 import { Member, type ConsumeOptions, type Consumer } from "./member.js";
 import { Nodes, type Method } from "./nodes.js";
 import { Profile } from "./profile.js";
+import { Putter } from "./puts.js";
 import * as reading from "./reading.js";
 import type { History, Page, ReadOptions } from "./reading.js";
 import { encoded, loadTracing, newHeaders, newRecord } from "./records.js";
 import type { Data, NewHeaders, RecordOptions, StoredRecord, Written } from "./records.js";
 import { TransactionalId } from "./transactions.js";
-import { AdminService, QueueService, RecordService } from "./v1.js";
+import { AdminService, NewQueueMessageSchema, RecordService } from "./v1.js";
 import { abortable, type Abortable } from "./waiting.js";
 import { Worker, type Message, type WorkOptions } from "./worker.js";
 import { Writer } from "./writer.js";
@@ -30,6 +31,10 @@ export interface ConnectOptions extends Abortable {
     connectTimeoutMs?: number;
     /** By default, the client also uses the cluster's other nodes. Set `false` to use only a proxy. */
     discover?: boolean;
+    /** The zone of this process, as in the nodes' `node.rack`. The client prefers a node there, and reads its replicas. */
+    rack?: string;
+    /** Sends large requests with gzip. That takes several times as much CPU time, and does not change what is stored. */
+    compress?: boolean;
     /** Gets the warnings, which otherwise go to standard error. It must not throw. */
     onWarning?: (message: string) => void;
 }
@@ -71,7 +76,13 @@ export async function connect(options: ConnectOptions = {}): Promise<Client> {
     if (!(timeoutMs > 0 && connectTimeoutMs > 0))
         throw new RangeError("timeoutMs and connectTimeoutMs must be above 0");
     const warn = options.onWarning ?? ((message) => console.warn(`highwater-client: ${message}`));
-    const nodes = new Nodes(new Profile(servers, profile), timeoutMs, warn);
+    const nodes = new Nodes(
+        new Profile(servers, profile),
+        timeoutMs,
+        warn,
+        options.rack ?? "",
+        options.compress ?? false,
+    );
     try {
         await loadTracing();
         await nodes.open(discover, { timeoutMs: connectTimeoutMs, signal });
@@ -125,7 +136,7 @@ export class Client extends Writes {
     readonly #transactionalIds = new Map<string, TransactionalId>();
     // Each call takes a token for itself. It gives one back only if it knows its outcome.
     readonly #appendTokens = new Map<string, string[]>();
-    readonly #putTokens: bigint[] = [];
+    readonly #putter: Putter;
 
     /** @internal */
     constructor(nodes: Nodes) {
@@ -133,6 +144,7 @@ export class Client extends Writes {
         super(writer);
         this.#nodes = nodes;
         this.#writer = writer;
+        this.#putter = new Putter(nodes);
     }
 
     /** Leaves the groups, waits for the records of `send`, and closes the connections. Calls then throw `Closed`. */
@@ -259,17 +271,14 @@ export class Client extends Writes {
         return reading.watch(this.#nodes, topic, [...distinct.values()], options);
     }
 
-    /** Puts a message into a queue once, and resolves when it is durable. */
+    /** Puts a message into a queue once, and resolves when it is durable. Concurrent calls share requests. */
     async put(queue: string, body: Data, options: PutOptions = {}): Promise<void> {
         const { headers, key, priority, delayMs = 0, virtualHost, signal } = options;
-        const { initQueueWriter, putMessages } = QueueService.method;
-        const messages = [{ body: encoded(body), headers: newHeaders(headers), key, priority }];
-        const token =
-            this.#putTokens.pop() ??
-            (await this.#nodes.call(initQueueWriter, { queue, virtualHost }, { signal })).token;
-        const request = { queue, virtualHost, messages, token, delayMs: BigInt(Math.ceil(delayMs)) };
-        const response = await this.#nodes.call(putMessages, request, { signal });
-        if (response.token) this.#putTokens.push(response.token);
+        const message = { body: encoded(body), headers: newHeaders(headers), key, priority };
+        // A field that cannot be encoded would fail all messages of a shared request.
+        if (key !== undefined || priority !== undefined)
+            toBinary(NewQueueMessageSchema, create(NewQueueMessageSchema, { key, priority }));
+        await this.#putter.put({ queue, virtualHost, delayMs: BigInt(Math.ceil(delayMs)) }, message, signal);
     }
 
     /**

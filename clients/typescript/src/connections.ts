@@ -3,7 +3,7 @@
 import { setMaxListeners } from "node:events";
 import { Readable, type Duplex } from "node:stream";
 import type { DescMethod } from "@bufbuild/protobuf";
-import { Client, experimental, type ChannelOptions, type ServiceError } from "@grpc/grpc-js";
+import { Client, compressionAlgorithms, experimental, type ChannelOptions, type ServiceError } from "@grpc/grpc-js";
 import { Closed, fromStatus } from "./errors.js";
 import type { Profile } from "./profile.js";
 import { onAbort } from "./waiting.js";
@@ -65,12 +65,16 @@ experimental.registerResolver(SCHEME, ClosingResolver);
 /** One connection to each node. It carries 256 calls at a time. */
 export class Connections {
     readonly #profile: Profile;
+    readonly #options: ChannelOptions;
     readonly #clients = new Map<string, Client>();
     readonly #closing = new AbortController();
     readonly closed: AbortSignal = this.#closing.signal;
 
-    constructor(profile: Profile) {
+    constructor(profile: Profile, compresses = false) {
         this.#profile = profile;
+        this.#options = compresses
+            ? { ...OPTIONS, "grpc.default_compression_algorithm": compressionAlgorithms.gzip }
+            : OPTIONS;
         // Each socket listens to the signal, and a large cluster has more than the ten that Node.js warns of.
         setMaxListeners(0, this.closed);
     }
@@ -138,7 +142,11 @@ export class Connections {
         let client = this.#clients.get(address);
         if (!client) {
             const [credentials, tls] = this.#profile.security(address);
-            client = new Client(`${SCHEME}:${address}`, credentials, { ...OPTIONS, ...tls, [CLOSED]: this.closed });
+            client = new Client(`${SCHEME}:${address}`, credentials, {
+                ...this.#options,
+                ...tls,
+                [CLOSED]: this.closed,
+            });
             this.#clients.set(address, client);
         }
         return client;

@@ -1,8 +1,8 @@
 // A member of a consumer group: which records of its page are finished, and when it commits them.
 //
-// It polls with `manualCommit`, so a record is committed only after the program has finished it. Each poll continues
-// behind the page before, and with a backlog it is sent while the program still works. Commits follow the clock, and
-// not the pages.
+// It polls with `manualCommit`, so a record is committed only after the program has finished it. The answer to that poll
+// divides its partitions into parts. Each part then has a poll waiting at the node with its records, also while the
+// program works. Commits follow the clock, and not the pages.
 //
 // Invariant: committed ≤ finished ≤ handed out ≤ the length of the page.
 // Invariant: a poll that does not continue is sent only when all finished records are committed, or can no longer be.
@@ -24,11 +24,26 @@ const COMMIT_MS = 1000;
 const STOP_GRACE_MS = 400;
 const LEAVE_MS = 10_000;
 // The most that a node returns.
-const BACKLOG_PAGE_RECORDS = 10_000;
+export const BACKLOG_PAGE_RECORDS = 10_000;
+// Stands for a poll of all parts.
+const WHOLE_MEMBER = -1;
 
 const { commit, poll } = RecordService.method;
 
 type Polled = Decoded<PollResponse>;
+
+interface Source {
+    part: number;
+    nodeId: bigint;
+    token: string;
+}
+
+/** The parts each have one poll on its way, or among the answers. */
+interface Parts {
+    polling: AbortController;
+    answers: { source: Source; polled: Promise<Polled> }[];
+    wake(): void;
+}
 
 /** How a process takes part in a group. */
 export interface ConsumeOptions extends Stoppable {
@@ -75,18 +90,20 @@ export class Member implements Consumer {
     #finished = 0;
     #handedOut = 0;
     #commitAt = 0;
-    /** The token of the last page that is finished but not committed. It also covers the pages before it. */
-    #uncommittedToken = "";
-    #nextPoll?: { polled: Promise<Polled>; controller: AbortController };
-    /** The size of the pages that are fetched ahead. */
-    #aheadRecords?: number;
+    /** The poll that the page has come from, with the token of its response. */
+    #source: Source = { part: WHOLE_MEMBER, nodeId: 0n, token: "" };
+    /** By part, the token of the last page that is finished but not committed. It also covers the pages before it. */
+    readonly #uncommitted = new Map<number, string>();
+    #parts?: Parts;
+    /** The size of the parts' pages. */
+    #partRecords?: number;
 
     constructor(nodes: Nodes, topics: string[], options: ConsumeOptions, running: Set<Member>) {
         const { group, start, instanceId, leaseMs = 300_000, maxRecords } = options;
         this.#nodes = nodes;
         this.#options = options;
         this.#running = running;
-        this.#aheadRecords = maxRecords;
+        this.#partRecords = maxRecords;
         this.#request = {
             group,
             topics,
@@ -99,12 +116,14 @@ export class Member implements Consumer {
             waitMs: POLL_WAIT_MS,
             maxMessageBytes: MESSAGE_BYTES_MAX,
             clientId: "highwater-client-typescript",
+            wantsParts: true,
+            rack: nodes.rack,
         };
     }
 
     [Symbol.asyncIterator](): AsyncIterator<StoredRecord> {
         // The program sees no pages, so their size is ours to choose.
-        this.#aheadRecords ||= BACKLOG_PAGE_RECORDS;
+        this.#partRecords ||= BACKLOG_PAGE_RECORDS;
         return this.#loop(() => this.#page[this.#handedOut++]);
     }
 
@@ -150,7 +169,7 @@ export class Member implements Consumer {
 
     endTransaction(isCommitted: boolean): void {
         if (isCommitted) this.#committed = this.#finished = this.#handedOut;
-        else this.#dropPage();
+        else this.#dropPages();
     }
 
     async *#loop<T>(handOut: () => T): AsyncGenerator<T, void> {
@@ -183,16 +202,16 @@ export class Member implements Consumer {
     }
 
     /** The next poll starts at the group's offsets. */
-    #dropPage(): void {
-        this.#nextPoll?.controller.abort();
-        this.#nextPoll = undefined;
+    #dropPages(): void {
+        this.#parts?.polling.abort();
+        this.#parts = undefined;
         this.#page = [];
         this.#committed = this.#finished = this.#handedOut = 0;
     }
 
     #noteFinishedPage(): void {
         if (this.#committed === this.#finished || this.#finished < this.#page.length) return;
-        this.#uncommittedToken = this.#request.token;
+        this.#uncommitted.set(this.#source.part, this.#source.token);
         this.#committed = this.#finished;
     }
 
@@ -207,25 +226,24 @@ export class Member implements Consumer {
 
     async #turnPage(signal: AbortSignal): Promise<void> {
         this.#noteFinishedPage();
-        let polled: Polled;
-        let continues = true;
-        if (this.#nextPoll) {
-            polled = await abortable(this.#nextPoll.polled, signal);
-            // Its call has ended, so there is nothing to abort.
-            this.#nextPoll = undefined;
-        } else {
-            if (this.#isCommitDue || !this.#page.length) await this.#commit(signal);
-            continues = this.#page.length > 0;
-            // The poll must not wait beyond the time of the next commit.
-            const untilCommitMs = Math.max(0, Math.ceil(this.#commitAt - performance.now()));
-            polled = await this.#poll(
-                { continues, waitMs: this.#uncommittedToken ? untilCommitMs : POLL_WAIT_MS },
-                signal,
-            );
-            if (!this.#uncommittedToken) this.#scheduleCommit();
+        if (this.#isCommitDue || !this.#parts) await this.#commit(signal);
+        const parts = this.#parts;
+        if (!parts) {
+            const whole = { part: WHOLE_MEMBER, nodeId: 0n, token: this.#request.token };
+            return this.#accept(whole, await this.#poll(whole, signal), signal);
         }
-        this.#dropPage();
-        if (!continues || polled.response.isContinued) await this.#accept(polled, signal);
+        if (!parts.answers.length) {
+            const answered = new Promise<void>((resolve) => (parts.wake = resolve));
+            const timer = this.#uncommitted.size
+                ? setTimeout(parts.wake, this.#commitAt - performance.now())
+                : undefined;
+            await abortable(answered, signal).finally(() => clearTimeout(timer));
+        }
+        const answer = parts.answers.shift();
+        if (!answer) return;
+        const polled = await answer.polled;
+        if (polled.response.isContinued) await this.#accept(answer.source, polled, signal);
+        else this.#dropPages();
     }
 
     /** Commits all that is finished. Renews the lease unless a poll follows. */
@@ -237,32 +255,48 @@ export class Member implements Consumer {
                 const request = { ...this.#commitRequest(this.#finished), renew: true };
                 const { shouldPoll } = await this.#nodes.call(commit, request, attempts);
                 this.#committed = this.#finished;
-                if (shouldPoll) this.#dropPage();
+                if (shouldPoll) this.#dropPages();
             }
         } catch (error) {
             if (!isLostMember(error)) throw error;
-            this.#uncommittedToken = "";
-            this.#dropPage();
+            this.#uncommitted.clear();
+            this.#dropPages();
         }
         this.#scheduleCommit();
     }
 
     async #commitEarlierPages(attempts: Attempts): Promise<void> {
-        if (!this.#uncommittedToken) return;
-        await this.#nodes.call(commit, { group: this.#request.group, token: this.#uncommittedToken }, attempts);
-        this.#uncommittedToken = "";
+        for (const [part, token] of this.#uncommitted) {
+            await this.#nodes.call(commit, { group: this.#request.group, token }, attempts);
+            this.#uncommitted.delete(part);
+        }
     }
 
-    async #poll(
-        fields: { continues: boolean; waitMs: number; maxRecords?: number },
-        signal: AbortSignal,
-    ): Promise<Polled> {
-        const request = { ...this.#request, ...fields };
-        return decodePage(poll.output, await this.#nodes.callForBytes(poll, request, { timeoutMs: Infinity, signal }));
+    async #poll({ part, nodeId, token }: Source, signal: AbortSignal): Promise<Polled> {
+        const ofPart = part === WHOLE_MEMBER ? {} : { continues: true, maxRecords: this.#partRecords };
+        const request = { ...this.#request, token, ...ofPart };
+        return decodePage(
+            poll.output,
+            await this.#nodes.callForBytes(poll, request, { timeoutMs: Infinity, nodeId, signal }),
+        );
     }
 
-    async #accept({ records, response: polled }: Polled, signal: AbortSignal): Promise<void> {
-        this.#request.token = polled.token;
+    #pollPart(parts: Parts, source: Source): void {
+        const polled = this.#poll(source, parts.polling.signal);
+        const announce = () => {
+            parts.answers.push({ source, polled });
+            parts.wake();
+        };
+        polled.then(announce, announce);
+    }
+
+    async #accept(source: Source, { records, response: polled }: Polled, signal: AbortSignal): Promise<void> {
+        if (!this.#uncommitted.size) this.#scheduleCommit();
+        this.#source = { ...source, token: polled.token };
+        this.#page = [];
+        this.#committed = this.#finished = this.#handedOut = 0;
+        // Only this token stands for all partitions.
+        if (source.part === WHOLE_MEMBER) this.#request.token = polled.token;
         const { group, onError } = this.#options;
         if (polled.leaseExpired) {
             this.#nodes.warn(
@@ -281,18 +315,15 @@ export class Member implements Consumer {
             // It may close the client, which waits for this poll. The signal then ends the wait.
             await abortable(Promise.resolve(onError(error)), signal);
         }
-        if (polled.hasMore) await this.#pollAhead();
-        this.#page = records();
-    }
-
-    /** Returns when the request has left, so that the node works while this process does. */
-    async #pollAhead(): Promise<void> {
-        const controller = new AbortController();
-        const ahead = this.#poll({ continues: true, waitMs: 0, maxRecords: this.#aheadRecords }, controller.signal);
-        this.#nextPoll = { polled: ahead, controller };
-        // If the page is dropped, the next poll gets an error that lasts.
-        ahead.catch(() => {});
+        if (this.#parts) {
+            this.#pollPart(this.#parts, this.#source);
+        } else if (polled.parts.length) {
+            const parts = (this.#parts = { polling: new AbortController(), answers: [], wake() {} });
+            polled.parts.forEach(({ nodeId, token }, part) => this.#pollPart(parts, { part, nodeId, token }));
+        }
+        // The requests leave first, so that the nodes work while this process does.
         await setImmediate();
+        this.#page = records();
     }
 
     async #leave(): Promise<void> {
@@ -302,7 +333,7 @@ export class Member implements Consumer {
         // A whole page gets a call of its own, because the call that leaves commits only the offsets that it names.
         this.#noteFinishedPage();
         const request = { ...this.#commitRequest(this.#finished), leave: true, abandon: true };
-        this.#dropPage();
+        this.#dropPages();
         try {
             await this.#commitEarlierPages(inTime());
             await this.#nodes.call(commit, request, inTime());
@@ -321,7 +352,7 @@ export class Member implements Consumer {
         for (const { topic, partition, offset } of abandon ? this.#page.slice(this.#committed, count) : []) {
             ends.set(`${topic}/${partition}`, { topic, partition, offset: offset + 1n });
         }
-        return { group: this.#request.group, token: this.#request.token, abandon, offsets: [...ends.values()] };
+        return { group: this.#request.group, token: this.#source.token, abandon, offsets: [...ends.values()] };
     }
 }
 

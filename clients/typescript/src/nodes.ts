@@ -3,10 +3,11 @@
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import type { DescMessage, DescMethod, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { Connections } from "./connections.js";
+import { DirectNodes } from "./direct.js";
 import { Closed, HighwaterError, Unavailable } from "./errors.js";
 import type { Profile } from "./profile.js";
 import { AdminService, type DescribeClusterResponse } from "./v1.js";
-import { sleep, type Abortable } from "./waiting.js";
+import { onAbort, sleep, type Abortable } from "./waiting.js";
 
 // A paused node never answers. An attempt gets this long, and twice as long after each round of timeouts.
 const ATTEMPT_MS = 5000;
@@ -20,6 +21,10 @@ const WARNING_MS = 5000;
 const DISCOVERY_MS = 5_000;
 // A learned address can be unreachable from here, for example behind a proxy.
 const PROBE_MS = 2000;
+// Well below the 256 calls that a connection carries, and nginx's 128.
+const WAITING_CALLS_PER_LANE = 100;
+// A smaller request fits into a packet anyway.
+const COMPRESSED_BYTES_MIN = 1400;
 
 const { describeCluster } = AdminService.method;
 
@@ -29,13 +34,27 @@ export type Method<I extends DescMessage, O extends DescMessage> = DescMethod & 
 export interface Attempts extends Abortable {
     timeoutMs?: number;
     attemptMs?: number;
-    over?: Connections;
+    /** The node that gets the first attempt, if it is reachable. */
+    nodeId?: bigint;
+    /** Whether the call throws `RefusedAtOnce` where that applies. */
+    tellsRefusal?: boolean;
     /** Further fields of the request, which are encoded already. */
     encoded?: Uint8Array[];
 }
 
+/** The node has refused or throttled the first attempt at a call, which has therefore had no effect. */
+export class RefusedAtOnce extends Error {}
+
 export class Nodes {
     readonly connections: Connections;
+    /** grpc-js compresses all calls of a connection, or none. */
+    readonly #compressing?: Connections;
+    /** Calls that wait have connections of their own, so that they never hold up the others. */
+    readonly #waitingLanes: { over: Connections; calls: number }[] = [];
+    readonly #direct = new DirectNodes(
+        (address) => this.#probe(address),
+        () => this.#moveToRack(),
+    );
     #learned: string[] = [];
     #clusterId = "";
     #current: string;
@@ -48,9 +67,13 @@ export class Nodes {
         readonly profile: Profile,
         readonly timeoutMs: number,
         readonly warn: (message: string) => void,
+        readonly rack: string,
+        compresses: boolean,
     ) {
         this.connections = new Connections(profile);
-        this.#current = profile.servers[0];
+        if (compresses) this.#compressing = new Connections(profile, true);
+        // Clients with the same list spread over its nodes.
+        this.#current = anyOf(profile.servers);
     }
 
     async open(discovers: boolean, attempts: Attempts): Promise<void> {
@@ -64,7 +87,16 @@ export class Nodes {
 
     close(): void {
         clearInterval(this.#discovery);
+        this.#direct.learn([]);
         this.connections.close();
+        this.#compressing?.close();
+        for (const { over } of this.#waitingLanes) over.close();
+    }
+
+    /** Moves on to the next node, although the current one answers. */
+    tryAnother(reason: string, dueAt: number): void {
+        this.#moveOn(this.#current);
+        this.#report(reason, dueAt);
     }
 
     /** Repeats the same request until the timeout, to which the request's own wait is added. */
@@ -80,13 +112,47 @@ export class Nodes {
     async callForBytes<I extends DescMessage, O extends DescMessage>(
         method: Method<I, O>,
         request: MessageInitShape<I>,
-        { timeoutMs = this.timeoutMs, attemptMs = ATTEMPT_MS, over = this.connections, signal, encoded }: Attempts = {},
+        attempts: Attempts = {},
     ): Promise<Buffer> {
+        const { encoded, nodeId = 0n, signal } = attempts;
         const fields = toBinary<I>(method.input, create<I>(method.input, request));
         const payload = encoded ? Buffer.concat([fields, ...encoded]) : fields;
-        const began = performance.now();
         const { waitMs = 0, maxWaitMs = 0 } = request as { waitMs?: number; maxWaitMs?: number };
         const extraMs = waitMs + maxWaitMs + payload.length / BYTES_PER_MS_MIN;
+        this.connections.closed.throwIfAborted();
+        const lane = waitMs || maxWaitMs ? this.#waitingLane() : undefined;
+        const over =
+            lane?.over ?? (payload.length >= COMPRESSED_BYTES_MIN ? this.#compressing : undefined) ?? this.connections;
+        if (lane) lane.calls++;
+        try {
+            const address = this.#direct.addressOf(nodeId);
+            try {
+                if (address) return await over.call(address, method, payload, ATTEMPT_MS + extraMs, signal);
+            } catch (error) {
+                if (signal?.aborted) throw error;
+                // A refusal is repeated too, because the address may have passed to another cluster since its probe.
+                if (error instanceof Unavailable) this.#moveOn(address!);
+            }
+            return await this.#repeat(over, method, payload, extraMs, attempts);
+        } finally {
+            if (lane) lane.calls--;
+        }
+    }
+
+    #waitingLane(): { over: Connections; calls: number } {
+        let lane = this.#waitingLanes.find(({ calls }) => calls < WAITING_CALLS_PER_LANE);
+        if (!lane) this.#waitingLanes.push((lane = { over: new Connections(this.profile), calls: 0 }));
+        return lane;
+    }
+
+    async #repeat(
+        over: Connections,
+        method: DescMethod,
+        payload: Uint8Array,
+        extraMs: number,
+        { timeoutMs = this.timeoutMs, attemptMs = ATTEMPT_MS, signal, tellsRefusal }: Attempts,
+    ): Promise<Buffer> {
+        const began = performance.now();
         const leftMs = () => began + timeoutMs + extraMs - performance.now();
         const problems = new Map<string, string>();
         attemptMs = Math.min(attemptMs, timeoutMs / 3);
@@ -97,6 +163,7 @@ export class Nodes {
                 if (!this.#isTrusted) await this.#verify(address, signal);
                 return await over.call(address, method, payload, Math.min(attemptMs + extraMs, leftMs()), signal);
             } catch (error) {
+                if (tellsRefusal && !problems.size && isRefusal(error)) throw new RefusedAtOnce();
                 if (!(error instanceof Unavailable) || signal?.aborted) throw error;
                 // The timeout of a last, short attempt would hide the cause.
                 if (!(isCutShort && error.code === "DEADLINE_EXCEEDED" && problems.has(address))) {
@@ -141,13 +208,35 @@ export class Nodes {
         const response = await this.connections
             .call(address, describeCluster, new Uint8Array(), PROBE_MS, signal)
             .catch((error) => {
-                const isRefusal = error instanceof HighwaterError && !(error instanceof Closed);
-                throw isRefusal ? new Unavailable(error.message, error.code) : error;
+                const isAnswer = error instanceof HighwaterError && !(error instanceof Closed);
+                throw isAnswer ? new Unavailable(error.message, error.code) : error;
             });
         if (fromBinary(describeCluster.output, response).clusterId !== this.#clusterId) {
             throw new Unavailable("this address belongs to another cluster", "UNAVAILABLE");
         }
         this.#isTrusted ||= address === this.#current;
+    }
+
+    /** Its connection ends, because grpc-js would go on dialling. */
+    async #probe(address: string): Promise<boolean> {
+        const over = new Connections(this.profile);
+        const forget = onAbort([this.connections.closed], () => over.close());
+        try {
+            const response = await over.call(address, describeCluster, new Uint8Array(), PROBE_MS);
+            return fromBinary(describeCluster.output, response).clusterId === this.#clusterId;
+        } catch {
+            return false;
+        } finally {
+            forget();
+            over.close();
+        }
+    }
+
+    #moveToRack(): void {
+        const near = this.#direct.inRack(this.rack);
+        if (!near.length || near.includes(this.#current)) return;
+        this.#current = anyOf(near);
+        this.#isTrusted = true;
     }
 
     #addresses(): string[] {
@@ -156,6 +245,7 @@ export class Nodes {
 
     /** Concurrent calls that fail at the same node move on only once. */
     #moveOn(failed: string): void {
+        this.#direct.noteFailure(failed);
         if (this.#current !== failed) return;
         const addresses = this.#addresses();
         this.#current = addresses[(addresses.indexOf(failed) + 1) % addresses.length];
@@ -172,5 +262,16 @@ export class Nodes {
         const isOutside = Object.values(externalAddresses).some((address) => this.profile.servers.includes(address));
         this.#clusterId = clusterId;
         this.#learned = nodes.map(({ address }) => (isOutside && externalAddresses[address]) || address);
+        this.#direct.learn(nodes.map((node, place) => ({ ...node, address: this.#learned[place] })));
+        this.#moveToRack();
     }
+}
+
+function anyOf(addresses: readonly string[]): string {
+    return addresses[Math.floor(Math.random() * addresses.length)];
+}
+
+function isRefusal(error: unknown): boolean {
+    if (!(error instanceof HighwaterError) || error instanceof Closed) return false;
+    return error.code === "THROTTLED" || !(error instanceof Unavailable);
 }

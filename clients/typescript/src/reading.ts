@@ -1,8 +1,9 @@
 // Reads without a group: a topic, the history of a key, or the changes of many keys.
 
 import type { MessageInitShape } from "@bufbuild/protobuf";
-import { Connections, MESSAGE_BYTES_MAX } from "./connections.js";
+import { MESSAGE_BYTES_MAX } from "./connections.js";
 import { fromDetail, Unavailable } from "./errors.js";
+import { BACKLOG_PAGE_RECORDS } from "./member.js";
 import type { Attempts, Nodes } from "./nodes.js";
 import { isErasure, startPosition, type Start, type StoredRecord } from "./records.js";
 import { RecordService, type ReadRequestSchema, type ReadResponse } from "./v1.js";
@@ -14,8 +15,6 @@ const WAIT_MS = 2000;
 const HELD_BACK_WAIT_MS = 200;
 // Hundreds of idle keys should cost the nodes little. A watcher notices a paused node only after this time.
 const WATCH_WAIT_MS = 15_000;
-// Well below the 256 calls that a connection carries, and nginx's 128.
-const KEYS_PER_CONNECTION = 100;
 
 type Request = MessageInitShape<typeof ReadRequestSchema>;
 
@@ -57,9 +56,14 @@ export interface History {
 }
 
 /** @internal */
-export async function* pages(nodes: Nodes, topic: string, options: ReadOptions): AsyncGenerator<Page, void> {
+export async function* pages(
+    nodes: Nodes,
+    topic: string,
+    options: ReadOptions,
+    maxRecords = 0,
+): AsyncGenerator<Page, void> {
     const { start, cursor, partitions = [], follow, signal } = options;
-    const request: Request = { topic, start: startPosition(start), cursor, partitions: [...partitions] };
+    const request: Request = { topic, start: startPosition(start), cursor, partitions: [...partitions], maxRecords };
     try {
         for (let isLast = false; !isLast; request.waitMs = follow ? WAIT_MS : 0) {
             const page = await nextPage(nodes, request, {
@@ -78,7 +82,7 @@ export async function* pages(nodes: Nodes, topic: string, options: ReadOptions):
 
 /** @internal */
 export async function* records(nodes: Nodes, topic: string, options: ReadOptions): AsyncGenerator<StoredRecord, void> {
-    for await (const page of pages(nodes, topic, options)) {
+    for await (const page of pages(nodes, topic, options, BACKLOG_PAGE_RECORDS)) {
         for (const record of page.records) {
             await shareEventLoop();
             if (options.follow && options.signal?.aborted) return;
@@ -129,44 +133,37 @@ export async function* watch(
     keys: Buffer[],
     { history, signal }: Abortable & { history?: boolean },
 ): AsyncGenerator<StoredRecord, void> {
-    // Waiting calls have connections of their own, so that they never hold up a write.
-    const connections = Array.from(
-        { length: Math.ceil(keys.length / KEYS_PER_CONNECTION) },
-        () => new Connections(nodes.profile),
-    );
-    const close = () => connections.forEach((each) => each.close());
-    const forget = onAbort([signal, nodes.connections.closed], close);
+    const watching = new AbortController();
+    const forget = onAbort([signal, nodes.connections.closed], (reason) => watching.abort(reason));
     // A key is read again only after its records are handed out, so it has at most one page in memory.
-    const answered: { request: Request; over: Connections; response: Promise<Decoded<ReadResponse>> }[] = [];
+    const answered: { request: Request; response: Promise<Decoded<ReadResponse>> }[] = [];
     let wake = () => {};
-    const read = (request: Request, over: Connections) => {
-        const response = nextPage(nodes, request, { timeoutMs: Infinity, over });
+    const read = (request: Request) => {
+        const response = nextPage(nodes, request, { timeoutMs: Infinity, signal: watching.signal });
         const announce = () => {
-            answered.push({ request, over, response });
+            answered.push({ request, response });
             wake();
         };
         response.then(announce, announce);
     };
     try {
-        for (const [index, key] of keys.entries()) {
-            const request = { topic, partitionOfKey: key, onlyKey: true, onlyLatest: !history };
-            read(request, connections[Math.floor(index / KEYS_PER_CONNECTION)]);
-        }
+        for (const key of keys)
+            read({ topic, partitionOfKey: key, onlyKey: true, onlyLatest: !history, waitMs: WATCH_WAIT_MS });
         while (keys.length) {
             if (!answered.length) await new Promise<void>((resolve) => (wake = resolve));
-            const { request, over, response } = answered.shift()!;
+            const { request, response } = answered.shift()!;
             for (const record of (await response).records()) {
                 await shareEventLoop();
-                over.closed.throwIfAborted();
+                watching.signal.throwIfAborted();
                 yield record;
             }
-            read({ ...request, waitMs: WATCH_WAIT_MS }, over);
+            read(request);
         }
     } catch (error) {
         if (!signal?.aborted) throw error;
     } finally {
         forget();
-        close();
+        watching.abort();
     }
 }
 

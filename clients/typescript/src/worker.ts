@@ -1,4 +1,7 @@
 // The loop of a queue's worker: takes messages, keeps their leases, and reports their outcomes.
+//
+// While its handlers are quick, it takes further messages along, because a Take costs more than they do. It gives those
+// back that have not had their turn soon. A runner passes one message after another to the handler, until none waits.
 
 import { inspect } from "node:util";
 import { MESSAGE_BYTES_MAX, view } from "./connections.js";
@@ -7,12 +10,17 @@ import type { Nodes } from "./nodes.js";
 import { headersOf, type Headers } from "./records.js";
 import { Stop, type Stoppable } from "./stop.js";
 import { Outcome, QueueService, WorkService, type LeasedMessage } from "./v1.js";
-import { shareEventLoop, sleep } from "./waiting.js";
+import { isEventLoopDue, shareEventLoop, sleep } from "./waiting.js";
 
 // A message whose Take was given up would wait for its lease. So a Take is short enough that a stop can wait for it.
 const TAKE_WAIT_MS = 500;
 const STOP_GRACE_MS = 900;
 const TAKE_MESSAGES_MAX = 1000;
+// The extra messages of a Take are this much work. Those that still wait after the longer time go back.
+const EXTRA_WORK_MS = 50;
+const EXTRA_WAIT_MS = 250;
+// A Take asks for at most this many extra messages for each that the one before it has brought.
+const EXTRA_GROWTH = 4;
 const DELAY_MS_MIN = 1000;
 const DELAY_MS_MAX = 300_000;
 const ERROR_BYTES_MAX = 1000;
@@ -49,7 +57,17 @@ export class Worker {
     readonly #queue: { queue: string; virtualHost?: string };
     readonly #handler: (message: Message) => unknown;
     readonly #options;
+    readonly #stop = new Stop();
     #turn = Promise.resolve();
+    /** The receipts whose leases are renewed, and whether each is still without an outcome. */
+    readonly #leased = new Map<string, boolean>();
+    readonly #settling = new Set<Promise<void>>();
+    /** The receipts of finished messages, which share their calls of Settle. */
+    readonly #finished: string[] = [];
+    #isFinishing = false;
+    #extra: LeasedMessage[] = [];
+    #taken = 0;
+    #handlerMs = EXTRA_WORK_MS;
 
     constructor(nodes: Nodes, queue: string, handler: (message: Message) => unknown, options: WorkOptions) {
         const { concurrency = 1, attempts = 5, leaseMs = 60_000, virtualHost } = options;
@@ -63,88 +81,142 @@ export class Worker {
     }
 
     async run(): Promise<void> {
-        const { concurrency, leaseMs } = this.#options;
-        const [stop, running] = [new Stop(), new Set<Promise<void>>()];
-        const forget = stop.listen(this.#options);
-        let wake = () => {};
+        const { concurrency } = this.#options;
+        const [runners, leasing] = [new Set<Promise<void>>(), new AbortController()];
+        const forget = this.#stop.listen(this.#options);
+        let [wake, timer] = [() => {}, undefined as NodeJS.Timeout | undefined];
+        void this.#extend(leasing.signal);
         try {
-            while (!stop.isSet) {
-                const maxMessages = Math.min(concurrency - running.size, TAKE_MESSAGES_MAX);
-                const request = {
-                    ...this.#queue,
-                    maxMessages,
-                    leaseMs,
-                    waitMs: TAKE_WAIT_MS,
-                    maxMessageBytes: MESSAGE_BYTES_MAX,
-                };
-                const taken = await stop.unlessSet(STOP_GRACE_MS, (signal) =>
-                    this.#nodes.call(take, request, { timeoutMs: Infinity, signal }),
-                );
-                for (const message of taken?.messages ?? []) {
-                    const handling = this.#handle(message).then(() => {
-                        running.delete(handling);
+            while (!this.#stop.isSet) {
+                const messages = await this.#take(concurrency - runners.size);
+                clearTimeout(timer);
+                if (this.#extra.length) timer = setTimeout(() => this.#releaseExtra(), EXTRA_WAIT_MS);
+                for (const first of messages) {
+                    const runner = this.#runFrom(first).then(() => {
+                        runners.delete(runner);
                         wake();
                     });
-                    running.add(handling);
+                    runners.add(runner);
                 }
-                if (running.size >= concurrency) await new Promise<void>((resolve) => (wake = resolve));
+                if (runners.size >= concurrency) await new Promise<void>((resolve) => (wake = resolve));
+                while (this.#finished.length > TAKE_MESSAGES_MAX) await Promise.race(this.#settling);
             }
         } finally {
-            await Promise.all(running);
+            clearTimeout(timer);
+            this.#releaseExtra();
+            await Promise.all(runners);
+            while (this.#settling.size) await Promise.all(this.#settling);
+            leasing.abort();
             forget();
         }
     }
 
+    /** Returns the first message of each new runner. */
+    async #take(count: number): Promise<LeasedMessage[]> {
+        const { concurrency, leaseMs } = this.#options;
+        const quick = concurrency * (Math.ceil(EXTRA_WORK_MS / Math.max(this.#handlerMs, 0.001)) - 1);
+        const request = {
+            ...this.#queue,
+            maxMessages: Math.min(count, TAKE_MESSAGES_MAX),
+            extraMessages: Math.min(quick, EXTRA_GROWTH * this.#taken, TAKE_MESSAGES_MAX),
+            leaseMs,
+            waitMs: TAKE_WAIT_MS,
+            maxMessageBytes: MESSAGE_BYTES_MAX,
+        };
+        const taken = await this.#stop.unlessSet(STOP_GRACE_MS, (signal) =>
+            this.#nodes.call(take, request, { timeoutMs: Infinity, signal }),
+        );
+        const messages = taken?.messages ?? [];
+        for (const { receipt } of messages) this.#leased.set(receipt, true);
+        this.#taken = messages.length;
+        this.#extra.push(...messages.slice(count));
+        return messages.slice(0, count);
+    }
+
+    #releaseExtra(): void {
+        if (!this.#extra.length) return;
+        this.#track(
+            this.#settle(
+                this.#extra.map(({ receipt }) => receipt),
+                { outcome: Outcome.RELEASE },
+            ),
+        );
+        [this.#extra, this.#taken] = [[], 0];
+    }
+
     /** Never rejects. */
-    async #handle(message: LeasedMessage): Promise<void> {
-        const lease = { ...this.#queue, receipts: [message.receipt] };
-        const settled = new AbortController();
-        void this.#extend(lease, settled.signal);
+    async #runFrom(first: LeasedMessage): Promise<void> {
+        for (let message: LeasedMessage | undefined = first; message; message = this.#extra.shift()) {
+            // Handlers that block get a turn each, so that the outcomes of the earlier ones are sent in between.
+            if (message === first || isEventLoopDue()) await (this.#turn = this.#turn.then(shareEventLoop));
+            const { body, headers, returns, receipt } = message;
+            const began = performance.now();
+            try {
+                await this.#handler({ body: view(body), headers: headersOf(headers), attempt: returns + 1 });
+                this.#finished.push(receipt);
+                if (!this.#isFinishing) this.#track(this.#finish());
+            } catch (error) {
+                this.#track(this.#fail(message, error));
+            }
+            this.#handlerMs += (performance.now() - began - this.#handlerMs) / 4;
+            if (this.#stop.isSet) return;
+        }
+    }
+
+    #track(settling: Promise<void>): void {
+        const tracked = settling.then(() => void this.#settling.delete(tracked));
+        this.#settling.add(tracked);
+    }
+
+    async #finish(): Promise<void> {
+        this.#isFinishing = true;
+        while (this.#finished.length)
+            await this.#settle(this.#finished.splice(0, TAKE_MESSAGES_MAX), { outcome: Outcome.FINISH });
+        this.#isFinishing = false;
+    }
+
+    async #fail({ returns, receipt }: LeasedMessage, error: unknown): Promise<void> {
+        const attempt = returns + 1;
+        this.#nodes.warn(`attempt ${attempt} at a message of queue ${this.#queue.queue} has failed: ${inspect(error)}`);
+        if (error instanceof Reject || (attempt >= this.#options.attempts && (await this.#hasDeadLetters()))) {
+            const text = error instanceof Error ? String(error) : inspect(error);
+            const { read } = new TextEncoder().encodeInto(text, new Uint8Array(ERROR_BYTES_MAX));
+            return this.#settle([receipt], { outcome: Outcome.REJECT, error: text.slice(0, read) });
+        }
+        const delayMs = BigInt(Math.min(DELAY_MS_MIN * 2 ** returns, DELAY_MS_MAX));
+        return this.#settle([receipt], { outcome: Outcome.REQUEUE, delayMs });
+    }
+
+    /** Never rejects. */
+    async #settle(receipts: string[], outcome: { outcome: Outcome; error?: string; delayMs?: bigint }): Promise<void> {
+        for (const receipt of receipts) this.#leased.set(receipt, false);
         try {
             const timeoutMs = Math.min(this.#options.leaseMs, SETTLE_MS_MAX);
-            await this.#nodes.call(settle, { ...lease, ...(await this.#outcome(message)) }, { timeoutMs });
-        } catch (error) {
-            this.#nodes.warn(`a handled message of queue ${lease.queue} may come again: ${error}`);
-        } finally {
-            settled.abort();
-        }
-    }
-
-    async #outcome({ body, headers, returns }: LeasedMessage) {
-        const attempt = returns + 1;
-        try {
-            // Handlers that block get a turn each, so that the outcomes of the earlier ones are sent in between.
-            await (this.#turn = this.#turn.then(shareEventLoop));
-            await this.#handler({ body: view(body), headers: headersOf(headers), attempt });
-            return { outcome: Outcome.FINISH };
+            await this.#nodes.call(settle, { ...this.#queue, receipts, ...outcome }, { timeoutMs });
         } catch (error) {
             this.#nodes.warn(
-                `attempt ${attempt} at a message of queue ${this.#queue.queue} has failed: ${inspect(error)}`,
+                `${receipts.length} handled messages of queue ${this.#queue.queue} may come again: ${error}`,
             );
-            if (error instanceof Reject || (attempt >= this.#options.attempts && (await this.#hasDeadLetters()))) {
-                const text = error instanceof Error ? String(error) : inspect(error);
-                const { read } = new TextEncoder().encodeInto(text, new Uint8Array(ERROR_BYTES_MAX));
-                return { outcome: Outcome.REJECT, error: text.slice(0, read) };
-            }
-            return { outcome: Outcome.REQUEUE, delayMs: BigInt(Math.min(DELAY_MS_MIN * 2 ** returns, DELAY_MS_MAX)) };
         }
+        for (const receipt of receipts) this.#leased.delete(receipt);
     }
 
-    async #extend(lease: { queue: string; receipts: string[] }, signal: AbortSignal): Promise<void> {
+    async #extend(signal: AbortSignal): Promise<void> {
         const { leaseMs } = this.#options;
         const { closed } = this.#nodes.connections;
         while (!signal.aborted && !closed.aborted) {
             try {
                 await sleep(leaseMs / 3, signal, closed);
-                const { endedReceipts } = await this.#nodes.call(
-                    extend,
-                    { ...lease, leaseMs },
-                    { timeoutMs: leaseMs, signal },
-                );
-                if (!endedReceipts.length) continue;
-                return this.#nodes.warn(
-                    `the lease of a message of queue ${lease.queue} has ended, so another worker may have it`,
-                );
+                for (const all = [...this.#leased.keys()]; all.length;) {
+                    const request = { ...this.#queue, receipts: all.splice(0, TAKE_MESSAGES_MAX), leaseMs };
+                    const { endedReceipts } = await this.#nodes.call(extend, request, { timeoutMs: leaseMs, signal });
+                    for (const receipt of endedReceipts.filter((each) => this.#leased.get(each))) {
+                        this.#nodes.warn(
+                            `the lease of a message of queue ${request.queue} has ended, so another worker may have it`,
+                        );
+                        this.#leased.delete(receipt);
+                    }
+                }
             } catch {
                 // The next renewal may succeed.
             }

@@ -2,23 +2,30 @@
 //
 // A topic has one request in flight, so its records are stored in the order of their calls. Those that arrive meanwhile
 // form the next request. Only the writer has the token: a caller that gives up cannot leave it half used.
+//
+// If a node postpones a partition, its records are repeated on the side, and the topic's requests skip that partition.
+// The skipped records are parked, and go to the front of the line once the repetition has ended.
 
 import { setImmediate } from "node:timers/promises";
 import { Closed, HighwaterError, InvalidRequest, NotFound, Unavailable } from "./errors.js";
 import type { Nodes } from "./nodes.js";
 import type { Written } from "./records.js";
-import { RecordService, type TransactionHandle, type WriteResponse } from "./v1.js";
+import { RecordService, type ErrorDetail, type TransactionHandle, type WriteResponse } from "./v1.js";
 import { abortable, shareEventLoop } from "./waiting.js";
 
 // A node splits a partition's records into at most five batches, of 1 MiB by default.
 const BATCH_BYTES_MAX = 4_000_000;
 // Unless it can, they must not exceed a topic's default `max.message.bytes` together.
-const UNSPLIT_BYTES_MAX = 500_000;
+export const UNSPLIT_BYTES_MAX = 500_000;
 // A batch has one deadline, so it takes no record that would lose more than this part of its timeout.
-const BATCH_AGE_MAX = 0.02;
+export const BATCH_AGE_MAX = 0.02;
 const WAITING_BYTES_MAX = 32 << 20;
 // What a waiting record takes besides its content.
-const RECORD_BYTES = 200;
+export const RECORD_BYTES = 200;
+// For how long a node may postpone the same records. After that, it may be the one that cannot reach their leader.
+const POSTPONED_AT_ONE_NODE_MS = 5000;
+
+const { initWriter, write } = RecordService.method;
 
 interface Entry {
     record: Buffer;
@@ -29,20 +36,32 @@ interface Entry {
 
 class Batch {
     readonly entries = new Set<Entry>();
-    readonly began = performance.now();
     bytes = 0;
     isSent = false;
+
+    constructor(readonly began: number) {}
 }
 
 class Topic {
     token = "";
     maySplit = false;
-    /** The last batch that is not sent yet. */
-    newest?: Batch;
-    /** Resolves when all batches so far are stored or have failed. */
-    done = Promise.resolve();
+    readonly waiting: Batch[] = [];
+    isDraining = false;
+    readonly postponed = new Set<number>();
+    /** By skipped partition. */
+    readonly parked = new Map<number, Batch[]>();
 
     constructor(readonly name: string) {}
+}
+
+/** A `WriteRequest` without its records. */
+interface Envelope {
+    topic: string;
+    token: string;
+    transaction?: TransactionHandle;
+    maySplit: boolean;
+    mayPostpone: boolean;
+    skippedPartitions: number[];
 }
 
 export class Writer {
@@ -53,6 +72,9 @@ export class Writer {
     #hasEnded = false;
     #batchBytesMax = UNSPLIT_BYTES_MAX;
     #bytes = 0;
+    readonly #unfinished = new Set<Batch>();
+    /** Resolved and replaced whenever a batch is finished. */
+    #progress = Promise.withResolvers<void>();
     /** The calls of `send` that wait for room. */
     readonly #blocked = new Set<() => void>();
     #failure?: unknown;
@@ -98,7 +120,10 @@ export class Writer {
     }
 
     async flush(signal?: AbortSignal): Promise<void> {
-        await abortable(Promise.all([...this.#topics.values()].map((topic) => topic.done)), signal);
+        signal?.throwIfAborted();
+        const now = performance.now();
+        while (this.#unfinished.values().some(({ began }) => began <= now))
+            await abortable(this.#progress.promise, signal);
         this.#throwFailure();
     }
 
@@ -127,28 +152,46 @@ export class Writer {
         const topic = this.#topics.get(name) ?? new Topic(name);
         this.#topics.set(name, topic);
         const entry = { record, bytes: RECORD_BYTES + record.length, caller };
-        const batch = this.#batchFor(topic, entry.bytes);
-        batch.entries.add(entry);
-        this.#count(batch, entry.bytes);
+        const batch = this.#append(topic.waiting, entry, performance.now());
+        if (!topic.isDraining) void this.#drain(topic);
         return () => {
             if (!batch.isSent && !this.#transaction && batch.entries.delete(entry)) this.#count(batch, -entry.bytes);
         };
     }
 
-    #batchFor(topic: Topic, bytes: number): Batch {
-        const last = topic.newest;
-        const isYoung = last && performance.now() - last.began <= BATCH_AGE_MAX * this.#nodes.timeoutMs;
-        if (isYoung && last.bytes + bytes <= this.#batchBytesMax) return last;
-        const batch = (topic.newest = new Batch());
-        topic.done = topic.done.then(async () => {
-            // The callers of the previous batch, and all others in this turn of the event loop, can still join.
-            await setImmediate();
-            batch.isSent = true;
-            if (topic.newest === batch) topic.newest = undefined;
-            if (batch.entries.size) await this.#store(topic, [...batch.entries], batch.began + this.#nodes.timeoutMs);
-            this.#count(batch, -batch.bytes);
-        });
+    #append(line: Batch[], entry: Entry, began: number): Batch {
+        let batch = line.at(-1);
+        const isYoung = batch && began - batch.began <= BATCH_AGE_MAX * this.#nodes.timeoutMs;
+        if (!batch || !isYoung || batch.bytes + entry.bytes > this.#batchBytesMax)
+            line.push((batch = this.#batchOf([], began)));
+        batch.entries.add(entry);
+        this.#count(batch, entry.bytes);
         return batch;
+    }
+
+    #batchOf(entries: Entry[], began: number): Batch {
+        const batch = new Batch(began);
+        this.#unfinished.add(batch);
+        for (const entry of entries) {
+            batch.entries.add(entry);
+            this.#count(batch, entry.bytes);
+        }
+        return batch;
+    }
+
+    #finish(batch: Batch): void {
+        this.#unfinished.delete(batch);
+        this.#count(batch, -batch.bytes);
+        this.#progress.resolve();
+        this.#progress = Promise.withResolvers();
+    }
+
+    #fail(batch: Batch, error: unknown): void {
+        for (const { caller } of batch.entries) {
+            caller?.reject(error);
+            if (this.#transaction || !caller) this.#failure ??= error;
+        }
+        this.#finish(batch);
     }
 
     #count(batch: Batch, bytes: number): void {
@@ -158,58 +201,132 @@ export class Writer {
     }
 
     /** Never rejects: a failure goes to the callers. */
-    async #store(topic: Topic, entries: Entry[], deadline: number): Promise<void> {
+    async #drain(topic: Topic): Promise<void> {
+        topic.isDraining = true;
+        for (;;) {
+            // The callers of the previous batch, and all others in this turn of the event loop, can still join.
+            await setImmediate();
+            for (const [partition, batches] of topic.parked) {
+                if (!topic.postponed.has(partition) && topic.parked.delete(partition))
+                    topic.waiting.unshift(...batches);
+            }
+            const batch = topic.waiting.shift();
+            if (!batch) break;
+            batch.isSent = true;
+            if (batch.entries.size) await this.#store(topic, batch);
+            else this.#finish(batch);
+        }
+        topic.isDraining = false;
+    }
+
+    async #store(topic: Topic, batch: Batch): Promise<void> {
+        const entries = [...batch.entries];
         try {
-            const { token, partitions, offsets } = await this.#request(topic, entries, deadline);
-            topic.token = token;
-            entries.forEach(({ caller }, index) =>
-                caller?.resolve({ partition: partitions[index], offset: offsets[index] }),
-            );
+            const [envelope, response] = await this.#write(topic, batch);
+            topic.token = response.token;
+            for (const [place, partition] of topic.parked.size ? response.partitions.entries() : []) {
+                const line = topic.parked.get(partition);
+                if (line) this.#append(line, entries[place], batch.began);
+            }
+            const postponed = this.#confirm(batch, response);
+            for (const { partition = 0 } of response.postponed) {
+                topic.postponed.add(partition);
+                topic.parked.set(partition, []);
+            }
+            if (postponed) void this.#repeatPostponed(topic, envelope, postponed, response.postponed);
         } catch (error) {
             // A node checks all records before it writes one. So the others need not fail with one that it refuses.
             const isRefused = (error instanceof InvalidRequest || error instanceof NotFound) && topic.token;
             if (isRefused && entries.length > 1 && !this.#transaction) {
-                await this.#store(topic, entries.slice(0, entries.length >> 1), deadline);
-                return this.#store(topic, entries.slice(entries.length >> 1), deadline);
+                const halves = [entries.slice(0, entries.length >> 1), entries.slice(entries.length >> 1)];
+                topic.waiting.unshift(...halves.map((half) => this.#batchOf(half, batch.began)));
+                return this.#finish(batch);
             }
             // With the same token, the next records would pass for a repetition of these.
             topic.token = "";
-            for (const { caller } of entries) caller?.reject(error);
-            if (this.#transaction || entries.some(({ caller }) => !caller)) this.#failure ??= error;
+            this.#fail(batch, error);
         }
     }
 
-    async #request(topic: Topic, entries: Entry[], deadline: number): Promise<WriteResponse> {
-        const { signal } = this.#closing;
-        if (signal.aborted) throw new Closed("the record was not written, because its client or transaction has ended");
-        if (this.#transaction) this.#throwFailure();
-        if (performance.now() >= deadline) {
-            throw new Unavailable(
-                "the record was not written, because earlier ones have used up its timeout",
-                "DEADLINE_EXCEEDED",
-            );
+    /** Finishes a batch, and returns the records of it that are postponed. */
+    #confirm(batch: Batch, { partitions, offsets, postponed }: WriteResponse): Batch | undefined {
+        const [repeated, rest] = [new Set(postponed.map(({ partition }) => partition)), [] as Entry[]];
+        let place = 0;
+        for (const entry of batch.entries) {
+            const [partition, offset] = [partitions[place], offsets[place++]];
+            if (offset >= 0n) entry.caller?.resolve({ partition, offset });
+            else if (repeated.has(partition)) rest.push(entry);
         }
-        const { initWriter, write } = RecordService.method;
-        const inTime = () => ({ timeoutMs: deadline - performance.now(), signal });
+        const part = rest.length ? this.#batchOf(rest, batch.began) : undefined;
+        this.#finish(batch);
+        return part;
+    }
+
+    /** Never rejects. */
+    async #repeatPostponed(topic: Topic, envelope: Envelope, first: Batch, causes: ErrorDetail[]): Promise<void> {
+        for (let batch: Batch | undefined = first, movedAt = performance.now(); batch;) {
+            const [{ partition, message, code }] = causes;
+            const earlier = causes;
+            try {
+                const response = await this.#call(envelope, batch);
+                [batch, causes] = [this.#confirm(batch, response), response.postponed];
+            } catch (error) {
+                const what = `partition ${partition} of '${topic.name}' has not confirmed the record in time`;
+                this.#fail(batch!, error instanceof Unavailable ? new Unavailable(`${what}: ${message}`, code) : error);
+                [batch, causes] = [undefined, []];
+            }
+            for (const each of earlier) topic.postponed.delete(each.partition!);
+            for (const each of causes) topic.postponed.add(each.partition!);
+            if (!topic.isDraining) void this.#drain(topic);
+            if (batch && performance.now() > movedAt + POSTPONED_AT_ONE_NODE_MS) {
+                this.#nodes.tryAnother(`a write to '${topic.name}' is postponed: ${message}`, movedAt);
+                movedAt = performance.now();
+            }
+        }
+    }
+
+    async #write(topic: Topic, batch: Batch): Promise<[Envelope, WriteResponse]> {
+        if (this.#transaction) this.#throwFailure();
         const isNew = !topic.token;
         if (isNew) {
-            const { token, canSplit } = await this.#nodes.call(initWriter, { topic: topic.name }, inTime());
+            const { token, canSplit } = await this.#nodes.call(initWriter, { topic: topic.name }, this.#inTime(batch));
             topic.token = token;
             topic.maySplit = canSplit;
             this.#batchBytesMax = canSplit ? BATCH_BYTES_MAX : UNSPLIT_BYTES_MAX;
         }
-        const { name, token, maySplit } = topic;
+        const { name, token, maySplit, parked } = topic;
+        const [transaction, skippedPartitions] = [this.#transaction, [...parked.keys()]];
+        const envelope = {
+            topic: name,
+            token,
+            transaction,
+            maySplit,
+            mayPostpone: maySplit && !transaction,
+            skippedPartitions,
+        };
         try {
-            const request = { topic: name, token, maySplit, transaction: this.#transaction };
-            return await this.#nodes.call(write, request, {
-                ...inTime(),
-                encoded: entries.map(({ record }) => record),
-            });
+            return [envelope, await this.#call(envelope, batch)];
         } catch (error) {
             const isCreatedAgain = error instanceof HighwaterError && error.code === "UNKNOWN_TOPIC_ID";
             if (!isCreatedAgain || isNew || this.#transaction) throw error;
             topic.token = "";
-            return this.#request(topic, entries, deadline);
+            return this.#write(topic, batch);
         }
+    }
+
+    #call(envelope: Envelope, batch: Batch): Promise<WriteResponse> {
+        const encoded = Array.from(batch.entries, ({ record }) => record);
+        return this.#nodes.call(write, envelope, { ...this.#inTime(batch), encoded });
+    }
+
+    #inTime({ began }: Batch): { timeoutMs: number; signal: AbortSignal } {
+        const { signal } = this.#closing;
+        if (signal.aborted) throw new Closed("the record was not written, because its client or transaction has ended");
+        const timeoutMs = began + this.#nodes.timeoutMs - performance.now();
+        if (timeoutMs > 0) return { timeoutMs, signal };
+        throw new Unavailable(
+            "the record was not written, because earlier ones have used up its timeout",
+            "DEADLINE_EXCEEDED",
+        );
     }
 }

@@ -290,7 +290,7 @@ mod tests {
     async fn a_node_whose_new_address_was_first_in_a_leader_hint_replaces_a_failed_server() {
         let cluster = Cluster::new(&ClientConfig::new(["old:1"])).expect("an address");
         let listed_at = |address: &str| DescribeClusterResponse {
-            nodes: vec![NodeDescription { node_id: 1, address: address.into() }],
+            nodes: vec![NodeDescription { node_id: 1, address: address.into(), rack: String::new() }],
             ..Default::default()
         };
         cluster.update_nodes(&listed_at("old:1"));

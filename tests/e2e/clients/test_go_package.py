@@ -283,8 +283,9 @@ def test_missed_deadlines_leave_a_node_only_if_it_answers_nothing(node, tmp_path
             if err != nil { return "nobody" }
             return string(latest.Value())
         }
-        for range 30 { fmt.Println(answerer("hangs at first", 50*time.Millisecond), answerer("ada", time.Minute)) }
-        for answerer("hangs at first", 50*time.Millisecond) != "second" {}
+        chosen := answerer("ada", time.Minute)
+        for range 30 { fmt.Println(answerer("hangs at "+chosen, 50*time.Millisecond), answerer("ada", time.Minute) == chosen) }
+        for answerer("hangs at "+chosen, 50*time.Millisecond) == "nobody" {}
         return log.Close()
     """
     named = """
@@ -295,7 +296,7 @@ def test_missed_deadlines_leave_a_node_only_if_it_answers_nothing(node, tmp_path
         }
     """
     source = program(body, imports=["net", "google.golang.org/grpc"]) + FAKE_NODE + named
-    assert set(output_of(node, build(tmp_path, source))) == {"nobody first"}
+    assert set(output_of(node, build(tmp_path, source))) == {"nobody true"}
 
 
 def test_a_call_on_the_stream_fails_like_one_by_itself(run, node, name):

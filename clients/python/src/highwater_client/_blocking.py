@@ -13,14 +13,14 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar, TypeVarTuple
 
 from . import aio, v1
 from ._errors import Closed
-from ._records import Data, Headers, Message, NewRecord, Page, Record, Start, new_record
+from ._member import BACKLOG_PAGE_RECORDS
+from ._records import Data, Headers, Message, Record, Start, new_record
 from ._writer import Writer
 
 P = ParamSpec("P")
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 W = TypeVar("W")
-_PLAIN_TYPES = {bytes, str, type(None)}
 
 
 class _Loop(asyncio.SelectorEventLoop):
@@ -65,7 +65,7 @@ class _Thread:
         finally:
             future.cancel()  # After Ctrl-C.
 
-    def offer(self, writer: Writer, topic: str, record: NewRecord) -> bool:
+    def offer(self, writer: Writer, topic: str, record: bytes) -> bool:
         """Returns whether the writer has taken the record without a switch of threads."""
         return os.getpid() == self._process and writer.offer(topic, record, self._loop)
 
@@ -168,7 +168,7 @@ class Worker(_Wrapper):
         """
         work = self._inner._work
         with work.stop.listening(), ThreadPoolExecutor(work.concurrency, "highwater-worker") as threads:
-            self._thread.run(work.run(lambda message: asyncio.wrap_future(threads.submit(handler, message))))
+            self._thread.run(work.run(lambda first: asyncio.wrap_future(threads.submit(work.run_thread, handler, first))))
 
     def stop(self) -> None:
         """Ends `run` once the running handlers have returned. Can be called from any thread, or from a signal handler."""
@@ -188,9 +188,6 @@ class _Writes(_Wrapper):
         If the record cannot be stored, a later `send`, `flush` or the end of the client raises its error.
         """
         record = new_record(value, key, headers, partition, timestamp_ms)
-        # A wrong argument must fail in its own call. The usual ones are quicker to check than to encode.
-        if type(value) not in _PLAIN_TYPES or type(key) not in _PLAIN_TYPES or partition is not None or timestamp_ms is not None:
-            v1.NewRecord(**record[0])
         if not self._thread.offer(self._inner._writer, topic, record):
             self._thread.run(self._inner._send(topic, record))
 
@@ -220,7 +217,7 @@ class Client(_Writes):
         self, topic: str, *, start: Start = "earliest", cursor: str = "", partitions: Iterable[int] = (), follow: bool = False
     ) -> Iterator[Record]:
         """Returns the records of a topic without a group: up to its end, or with `follow` for ever."""
-        pages: Iterator[Page] = self.read_pages(topic, start=start, cursor=cursor, partitions=partitions, follow=follow)
+        pages = self._thread.iterate(self._inner._pages(topic, start, cursor, partitions, follow, BACKLOG_PAGE_RECORDS))
         return (record for page in pages for record in page.records)
 
     @contextmanager

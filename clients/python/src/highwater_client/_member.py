@@ -1,7 +1,8 @@
 """A member of a consumer group: which records of its page are finished, and when it commits them.
 
-It polls with `manual_commit`, so a record is committed only after the program has finished it. Each poll continues behind
-the page before, and with a backlog it is sent while the program still works. Commits follow the clock, and not the pages.
+It polls with `manual_commit`, so a record is committed only after the program has finished it. The answer to that poll divides
+its partitions into parts. Each part then has a poll waiting at the node with its records, also while the program works. Commits
+follow the clock, and not the pages.
 
 Invariant: committed ≤ finished ≤ handed out ≤ the length of the page.
 Invariant: a poll that does not continue is sent only when all finished records are committed, or can no longer be.
@@ -11,11 +12,13 @@ import asyncio
 import math
 from collections.abc import Callable, Iterator
 from time import monotonic
+from typing import NamedTuple
 
 from . import v1
 from ._errors import HighwaterError, InvalidRequest, RecordsLost, TransactionAborted, Unavailable, from_detail
 from ._nodes import Nodes, logger
-from ._records import Record, record_of, records_of
+from ._page import Decoded
+from ._records import Record
 from ._stop import Stop
 
 POLL_WAIT_MS = 2000
@@ -25,8 +28,17 @@ _COMMIT_SECONDS = 1.0
 _STOP_GRACE_SECONDS = 0.4
 _LEAVE_SECONDS = 10.0
 # The most that a node returns.
-_BACKLOG_PAGE_RECORDS = 10_000
+BACKLOG_PAGE_RECORDS = 10_000
 _LOST_MEMBER = {"FENCED_MEMBER", "UNKNOWN_MEMBER"}
+# Stands for a poll of all parts.
+_WHOLE_MEMBER = -1
+_NO_PAGE = Decoded(v1.PollResponse, b"")
+
+
+class _Source(NamedTuple):
+    part: int
+    node_id: int
+    token: str
 
 
 class Member:
@@ -41,26 +53,27 @@ class Member:
         self._commit_at = 0.0
         self._leaving: asyncio.Task[None] | None = None
         self._advancing = asyncio.Lock()
-        # They are converted as they are handed out, while the next page is on its way.
-        self._page: list[v1.StoredRecord] = []
+        self._page = _NO_PAGE
+        # The poll that the page has come from, with the token of its response.
+        self._source = _Source(_WHOLE_MEMBER, 0, "")
         self._committed = self._finished = self._handed_out = 0
-        # The token of the last page that is finished but not committed. It also covers the pages before it.
-        self._uncommitted_token = ""
-        self._next_poll: asyncio.Task[v1.PollResponse] | None = None
+        # By part, the token of the last page that is finished but not committed. It also covers the pages before it.
+        self._uncommitted: dict[int, str] = {}
+        # One for each part, the oldest first.
+        self._polls: dict[asyncio.Task[Decoded[v1.PollResponse]], _Source] = {}
 
     def records(self) -> Iterator[Record]:
         """Hands out records until the member has something to tell the group. Asking for the next one finishes a record."""
         page, stop = self._page, self.stop
-        while page is self._page and (place := self._finished) < len(page) and not stop.is_set:
-            self._handed_out = place + 1
-            yield record_of(page[place])
+        for self._handed_out, record in enumerate(page.records(self._finished), self._finished + 1):
+            yield record
             self._finished = self._handed_out
-            if monotonic() >= self._commit_at:
+            if monotonic() >= self._commit_at or stop.is_set or page is not self._page:
                 return
 
     def pages(self) -> Iterator[list[Record]]:
-        self._handed_out = len(self._page)
-        yield records_of(self._page[self._finished :])
+        self._handed_out = self._page.count
+        yield list(self._page.records(self._finished))
         self._finished = self._handed_out
 
     async def advance(self) -> bool:
@@ -100,86 +113,88 @@ class Member:
         if is_committed:
             self._committed = self._finished = self._handed_out
         else:
-            self._drop_page()
+            self._drop_pages()
 
-    def _drop_page(self) -> None:
+    def _drop_pages(self) -> None:
         """The next poll starts at the group's offsets."""
-        if next_poll := self._next_poll:
-            next_poll.cancel()
+        for poll in self._polls:
+            poll.cancel()
             # The next poll gets the same error, if it lasts.
-            next_poll.add_done_callback(lambda task: task.cancelled() or task.exception())
-        self._page, self._next_poll = [], None
+            poll.add_done_callback(lambda task: task.cancelled() or task.exception())
+        self._page, self._polls = _NO_PAGE, {}
         self._committed = self._finished = self._handed_out = 0
 
     async def _advance(self) -> None:
         while not self.stop.is_set:
-            if self._finished == len(self._page):
+            if self._finished == self._page.count:
                 await self._turn_page()
             elif monotonic() >= self._commit_at:
                 await self._commit()
             else:
                 return
 
+    def _note_finished_page(self) -> None:
+        if self._committed < self._finished == self._page.count:
+            self._uncommitted[self._source.part], self._committed = self._source.token, self._finished
+
     async def _turn_page(self) -> None:
-        if self._committed < self._finished:
-            self._uncommitted_token, self._committed = self._request.token, self._finished
-        if self._next_poll:
-            polled = await asyncio.shield(self._next_poll)
-        else:
-            if monotonic() >= self._commit_at or not self._page:
-                await self._commit()
-            if not self._page:
-                return await self._poll()
-            polled = await self._continue(self._wait_ms(), self._request.max_records)
-            if not self._uncommitted_token:
-                self._commit_at = monotonic() + self._commit_seconds
-        if polled.is_continued:
-            self._accept(polled)
-        else:
-            self._drop_page()
+        self._note_finished_page()
+        if monotonic() >= self._commit_at or not self._polls:
+            await self._commit()
+        if not self._polls:
+            whole = _Source(_WHOLE_MEMBER, 0, self._request.token)
+            return self._accept(whole, await self._poll(whole))
+        if not any(poll.done() for poll in self._polls):
+            seconds = self._commit_at - monotonic() if self._uncommitted else None
+            await asyncio.wait(self._polls, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+        if answered := next((poll for poll in self._polls if poll.done()), None):
+            source = self._polls.pop(answered)
+            if answered.exception() or not answered.result().response.is_continued:
+                self._drop_pages()
+                answered.result()
+            else:
+                self._accept(source, answered.result())
 
-    def _wait_ms(self) -> int:
-        """A poll must not wait beyond the time of the next commit."""
-        return max(0, int((self._commit_at - monotonic()) * 1000)) if self._uncommitted_token else POLL_WAIT_MS
-
-    async def _continue(self, wait_ms: int, max_records: int) -> v1.PollResponse:
+    async def _poll(self, source: _Source) -> Decoded[v1.PollResponse]:
         request = v1.PollRequest()
         request.CopyFrom(self._request)
-        request.continues, request.wait_ms, request.max_records = True, wait_ms, max_records
-        polled: v1.PollResponse = await self._nodes.call(request, timeout=math.inf)
-        return polled
+        if source.part != _WHOLE_MEMBER:
+            request.token, request.continues = source.token, True
+            request.max_records = request.max_records or (BACKLOG_PAGE_RECORDS if self.takes_single_records else 0)
+        return Decoded(v1.PollResponse, await self._nodes.call_for_bytes(request, timeout=math.inf, node_id=source.node_id))
 
     async def _commit(self) -> None:
         """Commits all that is finished. Renews the lease unless a poll follows."""
         try:
             await self._commit_earlier_pages(math.inf)
-            if self._finished < len(self._page):
+            if self._finished < self._page.count:
                 request = self._commit_request(self._finished)
                 request.renew = True
                 response: v1.CommitResponse = await self._nodes.call(request, timeout=math.inf)
                 self._committed = self._finished
                 if response.should_poll:
-                    self._drop_page()
+                    self._drop_pages()
         except HighwaterError as error:
             if error.code not in _LOST_MEMBER:
                 raise
-            self._uncommitted_token = ""
-            self._drop_page()
+            self._uncommitted.clear()
+            self._drop_pages()
         self._commit_at = monotonic() + self._commit_seconds
 
     async def _commit_earlier_pages(self, timeout: float) -> None:
-        if self._uncommitted_token:
-            await self._nodes.call(v1.CommitRequest(group=self._request.group, token=self._uncommitted_token), timeout=timeout)
-            self._uncommitted_token = ""
+        for part, token in list(self._uncommitted.items()):
+            await self._nodes.call(v1.CommitRequest(group=self._request.group, token=token), timeout=timeout)
+            self._uncommitted.pop(part, None)
 
-    async def _poll(self) -> None:
-        assert not self._uncommitted_token
-        self._accept(await self._nodes.call(self._request, timeout=math.inf))
-        self._commit_at = monotonic() + self._commit_seconds
-
-    def _accept(self, polled: v1.PollResponse) -> None:
-        self._drop_page()
-        self._request.token = polled.token
+    def _accept(self, source: _Source, page: Decoded[v1.PollResponse]) -> None:
+        polled = page.response
+        if not self._uncommitted:
+            self._commit_at = monotonic() + self._commit_seconds
+        self._page, self._source = _NO_PAGE, source._replace(token=polled.token)
+        self._committed = self._finished = self._handed_out = 0
+        if source.part == _WHOLE_MEMBER:
+            # Only this token stands for all partitions.
+            self._request.token = polled.token
         group = self._request.group
         if polled.lease_expired:
             logger.warning("the lease in group %s has expired, so some records may come again; if the handler is slow, raise lease", group)
@@ -193,10 +208,10 @@ class Member:
                 logger.info("group %s cannot read a partition for now: %s", group, error)
             else:
                 self._report(error)
-        self._page = list(polled.records)
-        if polled.has_more:
-            size = self._request.max_records or (_BACKLOG_PAGE_RECORDS if self.takes_single_records else 0)
-            self._next_poll = asyncio.create_task(self._continue(0, size))
+        self._page = page
+        parts = [_Source(place, part.node_id, part.token) for place, part in enumerate(polled.parts)]
+        for following in parts if source.part == _WHOLE_MEMBER else [self._source]:
+            self._polls[asyncio.create_task(self._poll(following))] = following
 
     def _report(self, error: HighwaterError) -> None:
         if not self._on_error:
@@ -208,11 +223,10 @@ class Member:
         async with self._advancing:
             if not self._request.token:
                 return
-        if self._committed < self._finished == len(self._page):
-            self._uncommitted_token, self._committed = self._request.token, self._finished
+        self._note_finished_page()
         request = self._commit_request(self._finished)
         request.leave = request.abandon = True
-        self._drop_page()
+        self._drop_pages()
         try:
             async with asyncio.timeout(_LEAVE_SECONDS + 1):
                 await self._commit_earlier_pages(_LEAVE_SECONDS)
@@ -222,11 +236,11 @@ class Member:
 
     def _commit_request(self, count: int) -> v1.CommitRequest:
         """Commits the first records of the page."""
-        assert self._committed <= count <= self._handed_out <= len(self._page)
-        request = v1.CommitRequest(group=self._request.group, token=self._request.token)
-        if count < len(self._page):
+        assert self._committed <= count <= self._handed_out <= self._page.count
+        request = v1.CommitRequest(group=self._request.group, token=self._source.token)
+        if count < self._page.count:
             request.abandon = True
-            ends = {(record.topic, record.partition): record.offset + 1 for record in self._page[self._committed : count]}
+            ends = {(topic, partition): offset + 1 for topic, partition, offset in self._page.places(self._committed, count)}
             for (topic, partition), offset in ends.items():
                 request.offsets.add(topic=topic, partition=partition, offset=offset)
         return request

@@ -5,23 +5,23 @@ import logging
 import math
 import os
 import random
-from contextlib import suppress
+from collections.abc import Iterable
+from contextlib import nullcontext, suppress
 from time import monotonic
 from typing import Any
-from weakref import WeakSet
 
 import grpc
 from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.message import Message
 
 from . import v1
+from ._connections import Connections
+from ._direct import DirectNodes
 from ._errors import Closed, HighwaterError, Unavailable, from_status
 from ._profile import Profile
 
 logger = logging.getLogger("highwater_client")
 
-# The node's own limit, so that no record is too large to be read.
-MESSAGE_BYTES_MAX = 64 << 20
 # A paused node never answers. An attempt gets this long, and twice as long after each round of timeouts.
 ATTEMPT_SECONDS = 5.0
 _ATTEMPT_SECONDS_MAX = 60.0
@@ -33,49 +33,22 @@ _WARNING_SECONDS = 5.0
 _DISCOVERY_SECONDS = 5.0
 # A learned address can be unreachable from here, for example behind a proxy.
 _PROBE_SECONDS = 2.0
-_OPTIONS = [
-    ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
-    # By default, a channel may wait two minutes before it connects again.
-    ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.max_reconnect_backoff_ms", 1000),
-    ("grpc.dns_min_time_between_resolutions_ms", 1000),
-    # Ends the connection to a machine that has vanished.
-    ("grpc.keepalive_time_ms", 20_000),
-    ("grpc.http2.max_pings_without_data", 0),
-    # By default, all channels of a process to one node share a connection, and so its limit on calls.
-    ("grpc.use_local_subchannel_pool", 1),
-]
+# A smaller request fits into a packet anyway.
+_COMPRESSED_BYTES_MIN = 1400
 _METHODS: dict[str, MethodDescriptor] = {
     method.input_type.full_name: method for service in v1.DESCRIPTOR.services_by_name.values() for method in service.methods
 }
 
 
-class Connections:
-    """One connection to each node. It carries 256 calls at a time."""
-
-    def __init__(self, profile: Profile) -> None:
-        self._credentials = profile.credentials
-        self._channels: dict[str, grpc.aio.Channel] = {}
-
-    def to(self, address: str) -> grpc.aio.Channel:
-        if address not in self._channels:
-            self._channels[address] = (
-                grpc.aio.secure_channel(address, self._credentials, _OPTIONS)
-                if self._credentials
-                else grpc.aio.insecure_channel(address, _OPTIONS)
-            )
-        return self._channels[address]
-
-    async def close(self) -> None:
-        while self._channels:
-            await self._channels.popitem()[1].close()
+class RefusedAtOnce(Exception):
+    """The node has refused or throttled the first attempt at a call, which has therefore had no effect."""
 
 
 class Nodes:
     # The process of each open client.
     _processes: dict[Nodes, int] = {}
 
-    def __init__(self, profile: Profile, timeout: float) -> None:
+    def __init__(self, profile: Profile, timeout: float, rack: str, compresses: bool) -> None:
         if set(self._processes.copy().values()) - {os.getpid()}:
             # gRPC's threads do not survive a fork, so it would hang or crash.
             raise RuntimeError(
@@ -85,10 +58,13 @@ class Nodes:
         self.profile = profile
         self.timeout = timeout
         self._connections = Connections(profile)
-        self._other_connections: WeakSet[Connections] = WeakSet()
+        self.rack = rack
+        self._compresses = compresses
+        self._direct = DirectNodes(self._probe, self._move_to_rack)
         self._learned: list[str] = []
         self._cluster_id = ""
-        self._current = profile.servers[0]
+        # Clients with the same list spread over its nodes.
+        self._current = random.choice(profile.servers)
         # Whether the current node is known to belong to the cluster. A learned address may have passed to another one.
         self._is_trusted = True
         self._discovery: asyncio.Task[None] | None = None
@@ -106,23 +82,47 @@ class Nodes:
         self._is_closed = True
         if self._discovery:
             self._discovery.cancel()
-        for connections in [self._connections, *self._other_connections]:
-            await connections.close()
+        self._direct.close()
+        await self._connections.close()
         self._processes.pop(self, None)
 
-    def other_connections(self) -> Connections:
-        """Returns connections for waiting calls. They are closed with the client at the latest."""
-        self._other_connections.add(connections := Connections(self.profile))
-        return connections
-
     async def call(
-        self, request: Message, *, timeout: float | None = None, attempt: float = ATTEMPT_SECONDS, over: Connections | None = None
+        self, request: Message, *, timeout: float | None = None, attempt: float = ATTEMPT_SECONDS, tells_refusal: bool = False
     ) -> Any:
-        """Repeats the same request until `timeout`, to which the request's own wait is added."""
-        method, payload = _method(request, is_stream=False), request.SerializeToString()
-        timeout = self.timeout if timeout is None else timeout
+        """Repeats the same request until `timeout`, to which the request's own wait is added.
+
+        With `tells_refusal`, raises `RefusedAtOnce` where that applies.
+        """
+        response = await self.call_for_bytes(request, timeout=timeout, attempt=attempt, tells_refusal=tells_refusal)
+        return getattr(v1, _method(request, is_stream=False).output_type.name).FromString(response)
+
+    async def call_for_bytes(
+        self, request: Message, *, timeout: float | None = None, attempt: float = ATTEMPT_SECONDS, tells_refusal: bool = False,
+        fields: Iterable[bytes] = (), node_id: int = 0,
+    ) -> bytes:
+        """Like `call`. The request has further, encoded `fields`. Its first attempt goes to `node_id`, if that is reachable."""
+        method, payload = _method(request, is_stream=False), b"".join([request.SerializeToString(), *fields])
         wait_ms = getattr(request, "wait_ms", 0) + getattr(request, "max_wait_ms", 0)
-        began, extra = monotonic(), wait_ms / 1000 + len(payload) / _BYTES_PER_SECOND_MIN
+        timeout, extra = self.timeout if timeout is None else timeout, wait_ms / 1000 + len(payload) / _BYTES_PER_SECOND_MIN
+        with self._connections.waiting_lane() if wait_ms else nullcontext(0) as lane:
+            if address := self._direct.address_of(node_id):
+                try:
+                    return await self._attempt(self._channel(address, lane), method, payload, attempt + extra)
+                except Unavailable:
+                    self._move_on(address)
+                except HighwaterError:
+                    pass  # The address may have passed to another cluster since its probe.
+            return await self._repeat(method, payload, lane, timeout, extra, attempt, tells_refusal)
+
+    def try_another(self, reason: str, due_at: float) -> None:
+        """Moves on to the next node, although the current one answers."""
+        self._move_on(self._current)
+        self._report(reason, due_at)
+
+    async def _repeat(
+        self, method: MethodDescriptor, payload: bytes, lane: int, timeout: float, extra: float, attempt: float, tells_refusal: bool
+    ) -> bytes:
+        began = monotonic()
         deadline, attempt, pause, timeouts = began + timeout + extra, min(attempt, timeout / 3), _PAUSE_SECONDS_MIN, 0
         problems: dict[str, Unavailable] = {}
         while True:
@@ -130,8 +130,13 @@ class Nodes:
             try:
                 if not self._is_trusted:
                     await self._verify(address)
-                return await self._attempt(address, method, payload, min(attempt + extra, deadline - monotonic()), over)
-            except Unavailable as error:
+                return await self._attempt(self._channel(address, lane), method, payload, min(attempt + extra, deadline - monotonic()))
+            except HighwaterError as error:
+                is_refusal = error.code == "THROTTLED" or not isinstance(error, Unavailable | Closed)
+                if tells_refusal and is_refusal and not problems:
+                    raise RefusedAtOnce from error
+                if not isinstance(error, Unavailable):
+                    raise
                 earlier = problems.pop(address, error)
                 # The timeout of a last, short attempt would hide the cause.
                 problems[address] = earlier if is_cut_short and error.code == "DEADLINE_EXCEEDED" else error
@@ -152,12 +157,16 @@ class Nodes:
         start = self._connections.to(self._current).stream_stream(_path(method), request_type.SerializeToString, response_type.FromString)
         return start(metadata=self.profile.metadata())
 
-    async def _attempt(self, address: str, method: MethodDescriptor, payload: bytes, seconds: float, over: Connections | None) -> Any:
+    def _channel(self, address: str, lane: int = 0) -> grpc.aio.Channel:
         if self._is_closed:
             raise Closed("the client is closed")
-        start: Any = (over or self._connections).to(address).unary_unary(_path(method))
+        return self._connections.to(address, lane)
+
+    async def _attempt(self, channel: grpc.aio.Channel, method: MethodDescriptor, payload: bytes, seconds: float) -> bytes:
+        start: Any = channel.unary_unary(_path(method))
+        compression = grpc.Compression.Gzip if self._compresses and len(payload) >= _COMPRESSED_BYTES_MIN else None
         try:
-            response = await start(payload, timeout=seconds, metadata=self.profile.metadata())
+            response: bytes = await start(payload, timeout=seconds, metadata=self.profile.metadata(), compression=compression)
         except grpc.aio.AioRpcError as failure:
             raise from_status(failure) from None
         except asyncio.CancelledError:
@@ -165,16 +174,32 @@ class Nodes:
             if self._is_closed and (task := asyncio.current_task()) and not task.cancelling():
                 raise Closed("the client is closed") from None
             raise
-        return getattr(v1, method.output_type.name).FromString(response)
+        return response
+
+    async def _cluster_id_at(self, channel: grpc.aio.Channel) -> str:
+        described = await self._attempt(channel, _method(v1.DescribeClusterRequest(), is_stream=False), b"", _PROBE_SECONDS)
+        return v1.DescribeClusterResponse.FromString(described).cluster_id
+
+    async def _probe(self, address: str) -> bool:
+        """Its connection ends, because gRPC would go on dialling."""
+        async with self._connections.dial(address) as channel:
+            try:
+                return await self._cluster_id_at(channel) == self._cluster_id
+            except HighwaterError:
+                return False
+
+    def _move_to_rack(self) -> None:
+        if (near := self._direct.in_rack(self.rack)) and self._current not in near:
+            self._current, self._is_trusted = random.choice(near), True
 
     async def _verify(self, address: str) -> None:
         try:
-            cluster = await self._attempt(address, _method(v1.DescribeClusterRequest(), False), b"", _PROBE_SECONDS, None)
+            cluster_id = await self._cluster_id_at(self._channel(address))
         except Closed:
             raise
         except HighwaterError as error:
             raise Unavailable(str(error), error.code) from None
-        if cluster.cluster_id != self._cluster_id:
+        if cluster_id != self._cluster_id:
             raise Unavailable("this address belongs to another cluster", "UNAVAILABLE")
         self._is_trusted |= address == self._current
 
@@ -183,6 +208,7 @@ class Nodes:
 
     def _move_on(self, failed: str) -> None:
         """Concurrent calls that fail at the same node move on only once."""
+        self._direct.note_failure(failed)
         if self._current == failed:
             addresses = self._addresses()
             self._current = addresses[(addresses.index(failed) + 1) % len(addresses) if failed in addresses else 0]
@@ -199,6 +225,8 @@ class Nodes:
         is_outside = any(address in self.profile.servers for address in external.values())
         self._cluster_id = cluster.cluster_id
         self._learned = [external.get(node.address, node.address) if is_outside else node.address for node in cluster.nodes]
+        self._direct.learn({node.node_id: (address, node.rack) for node, address in zip(cluster.nodes, self._learned)})
+        self._move_to_rack()
 
     async def _discover(self) -> None:
         while True:

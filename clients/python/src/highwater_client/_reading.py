@@ -6,15 +6,15 @@ from collections.abc import AsyncGenerator
 from time import monotonic
 
 from . import v1
+from ._connections import MESSAGE_BYTES_MAX
 from ._errors import Unavailable, from_detail
-from ._nodes import MESSAGE_BYTES_MAX, Connections, Nodes
-from ._records import History, Page, Record, records_of
+from ._nodes import Nodes
+from ._page import Decoded
+from ._records import History, Page, Record
 
 _WAIT_MS = 2000
 # Hundreds of idle keys should cost the nodes little. A watcher notices a paused node only after this time.
 _WATCH_WAIT_MS = 15_000
-# Well below the 256 calls that a connection carries, and nginx's 128.
-_KEYS_PER_CONNECTION = 100
 
 
 def key_request(topic: str, key: bytes, only_latest: bool) -> v1.ReadRequest:
@@ -23,10 +23,10 @@ def key_request(topic: str, key: bytes, only_latest: bool) -> v1.ReadRequest:
 
 async def pages(nodes: Nodes, request: v1.ReadRequest, follow: bool) -> AsyncGenerator[Page, None]:
     while True:
-        response = await _next_page(nodes, request, math.inf if follow else None)
+        records, response = await _next_page(nodes, request, math.inf if follow else None)
         is_last = response.is_at_end and not follow
-        if response.records or is_last:
-            yield Page(records_of(response.records), response.cursor)
+        if records or is_last:
+            yield Page(records, response.cursor)
         if is_last:
             return
         request.wait_ms = _WAIT_MS if follow else 0
@@ -35,8 +35,8 @@ async def pages(nodes: Nodes, request: v1.ReadRequest, follow: bool) -> AsyncGen
 async def history(nodes: Nodes, request: v1.ReadRequest, earlier: list[Record]) -> History:
     records, deadline = list(earlier), monotonic() + nodes.timeout
     while True:
-        response = await _next_page(nodes, request, None)
-        for record in records_of(response.records):
+        page, response = await _next_page(nodes, request, None)
+        for record in page:
             if record.is_erasure:
                 records.clear()
             else:
@@ -56,18 +56,16 @@ async def history(nodes: Nodes, request: v1.ReadRequest, earlier: list[Record]) 
 async def watch(nodes: Nodes, requests: list[v1.ReadRequest]) -> AsyncGenerator[list[Record], None]:
     changes: asyncio.Queue[list[Record] | Exception] = asyncio.Queue(1)
 
-    async def follow(request: v1.ReadRequest, over: Connections) -> None:
+    async def follow(request: v1.ReadRequest) -> None:
+        request.wait_ms = _WATCH_WAIT_MS
         try:
             while True:
-                if records := (await _next_page(nodes, request, math.inf, over)).records:
-                    await changes.put(records_of(records))
-                request.wait_ms = _WATCH_WAIT_MS
+                if records := (await _next_page(nodes, request, math.inf))[0]:
+                    await changes.put(records)
         except Exception as error:
             await changes.put(error)
 
-    # Waiting calls have connections of their own, so that they never hold up a write.
-    connections = [nodes.other_connections() for _ in requests[::_KEYS_PER_CONNECTION]]
-    tasks = [asyncio.create_task(follow(each, connections[place // _KEYS_PER_CONNECTION])) for place, each in enumerate(requests)]
+    tasks = [asyncio.create_task(follow(each)) for each in requests]
     try:
         while tasks:
             change = await changes.get()
@@ -77,16 +75,15 @@ async def watch(nodes: Nodes, requests: list[v1.ReadRequest]) -> AsyncGenerator[
     finally:
         for task in tasks:
             task.cancel()
-        for each in connections:
-            await each.close()
 
 
-async def _next_page(nodes: Nodes, request: v1.ReadRequest, timeout: float | None, over: Connections | None = None) -> v1.ReadResponse:
+async def _next_page(nodes: Nodes, request: v1.ReadRequest, timeout: float | None) -> tuple[list[Record], v1.ReadResponse]:
     """Moves the request's cursor."""
     request.max_message_bytes = MESSAGE_BYTES_MAX
-    response: v1.ReadResponse = await nodes.call(request, timeout=timeout, over=over)
+    page = Decoded(v1.ReadResponse, await nodes.call_for_bytes(request, timeout=timeout))
+    response = page.response
     for detail in response.errors:
         if not detail.retriable:
             raise from_detail(detail)
     request.cursor = response.cursor
-    return response
+    return list(page.records()), response

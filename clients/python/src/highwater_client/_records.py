@@ -3,7 +3,8 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from functools import lru_cache, partial
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from . import v1
 
@@ -20,8 +21,6 @@ except ImportError:
 Data = bytes | str
 Headers = Mapping[str, Data | None] | Iterable[tuple[str, Data | None]]
 Start = Literal["earliest", "latest"] | int | datetime
-# The fields of a `v1.NewRecord`, and their size. A message is several times cheaper to build within its request.
-NewRecord = tuple[dict[str, Any], int]
 
 
 class Written(NamedTuple):
@@ -96,30 +95,42 @@ class History:
 
 
 def encoded(data: Data) -> bytes:
-    return data.encode() if isinstance(data, str) else data
+    if isinstance(data, bytes):
+        return data
+    if isinstance(data, str):
+        return data.encode()
+    raise TypeError(f"a key or a value must be bytes or str, but is {type(data).__name__}")
 
 
 def new_record(
     value: Data | None, key: Data | None = None, headers: Headers | None = None,
     partition: int | None = None, timestamp_ms: int | None = None,
-) -> NewRecord:
-    # Each argument of a message's constructor costs time, even if it is None.
-    fields: dict[str, Any] = {}
-    size = 0
-    if value is not None:
-        fields["value"] = value = value.encode() if isinstance(value, str) else value
-        size = len(value)
+) -> bytes:
+    """Returns an element of the field `records` of a `WriteRequest`. A message for the key and the value would take twice as long."""
+    fields = b""
+    if headers or partition is not None or timestamp_ms is not None or _HAS_TRACING and trace.get_current_span() is not trace.INVALID_SPAN:
+        fields = v1.NewRecord(headers=new_headers(headers), partition=partition, timestamp_ms=timestamp_ms).SerializeToString()
     if key is not None:
-        fields["key"] = key = key.encode() if isinstance(key, str) else key
-        size += len(key)
-    if partition is not None:
-        fields["partition"] = partition
-    if timestamp_ms is not None:
-        fields["timestamp_ms"] = timestamp_ms
-    if headers or _HAS_TRACING and trace.get_current_span() is not trace.INVALID_SPAN:
-        fields["headers"] = new_headers(headers)
-        size += sum(header.ByteSize() + 2 for header in fields["headers"])
-    return fields, size
+        key = key if type(key) is bytes else encoded(key)
+        fields += _field_1(len(key)) + key
+    if value is None:
+        return _field_2(len(fields)) + fields
+    value = value if type(value) is bytes else encoded(value)
+    fields += _field_2(len(value))
+    # The value is field 2 of the record, which is field 2 of the request.
+    return _field_2(len(fields) + len(value)) + fields + value
+
+
+def _head(field: int, length: int) -> bytes:
+    """Returns the tag and the length that stand before a field's bytes."""
+    head = [field << 3 | 2]
+    while length > 0x7F:
+        head.append(length & 0x7F | 0x80)
+        length >>= 7
+    return bytes([*head, length])
+
+
+_field_1, _field_2 = (lru_cache(4096)(partial(_head, field)) for field in (1, 2))
 
 
 def new_headers(headers: Headers | None) -> list[v1.Header]:
@@ -134,20 +145,6 @@ def new_headers(headers: Headers | None) -> list[v1.Header]:
 
 def headers_of(headers: Iterable[v1.Header]) -> list[tuple[str, bytes | None]]:
     return [(header.key, header.value if header.HasField("value") else None) for header in headers]
-
-
-def record_of(stored: v1.StoredRecord) -> Record:
-    return Record(
-        stored.topic, stored.partition, stored.offset,
-        stored.key or (b"" if stored.HasField("key") else None),
-        stored.value or (b"" if stored.HasField("value") else None),
-        headers_of(headers) if (headers := stored.headers) else [],
-        stored.timestamp_ms or (0 if stored.HasField("timestamp_ms") else None),
-    )
-
-
-def records_of(records: Iterable[v1.StoredRecord]) -> list[Record]:
-    return list(map(record_of, records))
 
 
 def start_position(start: Start) -> v1.StartPosition:

@@ -3,7 +3,7 @@
 import asyncio
 import signal
 import threading
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, TypeVar
 
@@ -19,8 +19,12 @@ class Stop:
 
     def set(self) -> None:
         self.is_set = True
+        self.call_soon(self._event.set)
+
+    def call_soon(self, callback: Callable[[], object]) -> None:
+        """Runs a function on the event loop, from any thread."""
         with suppress(RuntimeError):  # The loop is closed.
-            self._loop.call_soon_threadsafe(self._event.set)
+            self._loop.call_soon_threadsafe(callback)
 
     async def unless_set(self, work: Coroutine[Any, Any, T], grace_seconds: float) -> T | None:
         """Cancels the work if it is still running some time after the stop."""

@@ -11,6 +11,7 @@ import os
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
+from functools import partial
 from time import monotonic
 from typing import Any, Self, TypeVar
 
@@ -18,13 +19,13 @@ import grpc
 from google.protobuf.message import Message as Request
 
 from . import _reading, v1
+from ._connections import MESSAGE_BYTES_MAX
 from ._errors import AlreadyExists, HighwaterError, KeyChanged, NotFound
-from ._member import POLL_WAIT_MS, Member
-from ._nodes import MESSAGE_BYTES_MAX, Nodes
+from ._member import BACKLOG_PAGE_RECORDS, POLL_WAIT_MS, Member
+from ._nodes import Nodes
 from ._profile import Profile
-from ._records import (
-    Data, Headers, History, Message, NewRecord, Page, Record, Start, Written, encoded, new_headers, new_record, start_position,
-)
+from ._puts import Destination, Putter
+from ._records import Data, Headers, History, Message, Page, Record, Start, Written, encoded, new_headers, new_record, start_position
 from ._stop import Stop
 from ._transactions import TransactionalId
 from ._worker import WorkLoop
@@ -39,7 +40,7 @@ _SLOW_ATTEMPT_SECONDS = 30.0
 
 def connect(
     servers: str | Sequence[str] | None = None, *, profile: str | os.PathLike[str] | None = None,
-    timeout: float = 120, connect_timeout: float = 15, discover: bool = True,
+    timeout: float = 120, connect_timeout: float = 15, discover: bool = True, rack: str = "", compress: bool = False,
 ) -> Client:
     """Connects to a cluster, and fails unless a node answers within `connect_timeout`. Close the client, for example by `with`.
 
@@ -49,8 +50,10 @@ def connect(
     - `profile`: a file with addresses, certificates and a login. By default `HIGHWATER_PROFILE`.
     - `timeout`: the seconds for which a call is repeated, at one node after another. Loops wait for any time.
     - `discover`: whether the client also uses the cluster's other nodes. Switch it off to use only a proxy.
+    - `rack`: the zone of this process, as in the nodes' `node.rack`. The client prefers a node there, and reads from its replicas.
+    - `compress`: whether large requests travel with gzip. That takes several times as much CPU time, and changes nothing stored.
     """
-    return Client(Nodes(Profile.find(servers, profile), timeout), connect_timeout, discover)
+    return Client(Nodes(Profile.find(servers, profile), timeout, rack, compress), connect_timeout, discover)
 
 
 class _Writes:
@@ -82,7 +85,7 @@ class _Writes:
         """
         await self._send(topic, new_record(value, key, headers, partition, timestamp_ms))
 
-    async def _send(self, topic: str, record: NewRecord) -> None:
+    async def _send(self, topic: str, record: bytes) -> None:
         writer = self._writer
         writer.raise_failure()
         if writer.is_full():
@@ -109,7 +112,7 @@ class Client(_Writes):
         self._transactional_ids: dict[str, TransactionalId] = {}
         # Each call takes a token for itself. It gives one back only if it knows its outcome.
         self._append_tokens: defaultdict[str, list[str]] = defaultdict(list)
-        self._put_tokens: list[int] = []
+        self._putter = Putter(nodes)
         self._loop: asyncio.AbstractEventLoop | None = None
 
     def __await__(self) -> Generator[Any, None, Self]:
@@ -154,6 +157,7 @@ class Client(_Writes):
             group=group, topics=[topics] if isinstance(topics, str) else topics, start=start_position(start),
             instance_id=instance_id, lease_ms=max(1, int(lease * 1000)), max_records=max_records, manual_commit=True,
             wait_ms=POLL_WAIT_MS, max_message_bytes=MESSAGE_BYTES_MAX, client_id="highwater-client-python",
+            wants_parts=True, rack=self._nodes.rack,
         )
         return Consumer(Member(self._nodes, request, self._stop(stop_on_signals), on_error), self._members)
 
@@ -176,7 +180,7 @@ class Client(_Writes):
         self, topic: str, *, start: Start = "earliest", cursor: str = "", partitions: Iterable[int] = (), follow: bool = False
     ) -> AsyncGenerator[Record, None]:
         """Returns the records of a topic without a group: up to its end, or with `follow` for ever."""
-        async for page in self.read_pages(topic, start=start, cursor=cursor, partitions=partitions, follow=follow):
+        async for page in self._pages(topic, start, cursor, partitions, follow, BACKLOG_PAGE_RECORDS):
             for record in page.records:
                 yield record
 
@@ -184,7 +188,10 @@ class Client(_Writes):
         self, topic: str, *, start: Start = "earliest", cursor: str = "", partitions: Iterable[int] = (), follow: bool = False
     ) -> AsyncGenerator[Page, None]:
         """Like `read`, in pages. Each has a cursor, which replaces `start` and `partitions` in a later call."""
-        request = v1.ReadRequest(topic=topic, start=start_position(start), cursor=cursor, partitions=partitions)
+        return self._pages(topic, start, cursor, partitions, follow, 0)
+
+    def _pages(self, topic: str, start: Start, cursor: str, partitions: Iterable[int], follow: bool, size: int) -> AsyncGenerator[Page, None]:
+        request = v1.ReadRequest(topic=topic, start=start_position(start), cursor=cursor, partitions=partitions, max_records=size)
         return _reading.pages(self._nodes, request, follow)
 
     async def history(self, topic: str, key: Data, *, since: History | None = None) -> History:
@@ -206,13 +213,13 @@ class Client(_Writes):
         """
         _check_key(if_unchanged, topic, key)
         pairs = list(headers.items() if isinstance(headers, Mapping) else headers or ())
-        records = [v1.NewRecord(**new_record(value, key, pairs)[0]) for value in values]
+        records = [new_record(value, key, pairs) for value in values]
         tokens = self._append_tokens[topic]
         token = tokens.pop() if tokens else (await self._nodes.call(v1.InitWriterRequest(topic=topic))).token
-        request = v1.WriteRequest(topic=topic, records=records, token=token, expected_offset=if_unchanged.next_offset, per_key=True)
+        request = v1.WriteRequest(topic=topic, token=token, expected_offset=if_unchanged.next_offset, per_key=True)
         request.cursor = if_unchanged.version
         try:
-            response: v1.WriteResponse = await self._nodes.call(request)
+            response = v1.WriteResponse.FromString(await self._nodes.call_for_bytes(request, fields=records))
         except KeyChanged:
             tokens.append(token)
             raise
@@ -252,12 +259,12 @@ class Client(_Writes):
         self, queue: str, body: Data, *, headers: Headers | None = None, key: str = "", priority: int = 0, delay: float = 0,
         virtual_host: str = "",
     ) -> None:
-        """Puts a message into a queue once, and returns when it is durable. `key` is for ordered queues."""
+        """Puts a message into a queue once, and returns when it is durable. Concurrent calls share requests.
+
+        `key` is for ordered queues.
+        """
         message = v1.NewQueueMessage(body=encoded(body), headers=new_headers(headers), key=key, priority=priority)
-        tokens, start = self._put_tokens, v1.InitQueueWriterRequest(queue=queue, virtual_host=virtual_host)
-        token = tokens.pop() if tokens else (await self._nodes.call(start)).token
-        request = v1.PutMessagesRequest(queue=queue, virtual_host=virtual_host, messages=[message], delay_ms=int(delay * 1000), token=token)
-        tokens.append((await self._nodes.call(request)).token)
+        await self._putter.put(Destination(queue, virtual_host, int(delay * 1000)), message)
 
     def worker(
         self, queue: str, *, concurrency: int = 1, attempts: int = 5, lease: float = 60, stop_on_signals: bool = False,
@@ -356,7 +363,7 @@ class Worker:
         If the handler raises, the message comes again after 1, 2, 4 and more seconds. `Reject` makes it a dead letter at once.
         """
         with self._work.stop.listening():
-            await self._work.run(handler)
+            await self._work.run(partial(self._work.run_task, handler))
 
     def stop(self) -> None:
         """Ends `run` once the running handlers have returned. Can be called from any thread, or from a signal handler."""

@@ -171,6 +171,7 @@ class Outcome(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     OUTCOME_FINISH: _ClassVar[Outcome]
     OUTCOME_REQUEUE: _ClassVar[Outcome]
     OUTCOME_REJECT: _ClassVar[Outcome]
+    OUTCOME_RELEASE: _ClassVar[Outcome]
 ACCESS_OPERATION_UNSPECIFIED: AccessOperation
 ACCESS_OPERATION_ALL: AccessOperation
 ACCESS_OPERATION_READ: AccessOperation
@@ -273,6 +274,7 @@ OUTCOME_UNSPECIFIED: Outcome
 OUTCOME_FINISH: Outcome
 OUTCOME_REQUEUE: Outcome
 OUTCOME_REJECT: Outcome
+OUTCOME_RELEASE: Outcome
 
 class SetUserRequest(_message.Message):
     __slots__ = ("name", "password")
@@ -846,12 +848,14 @@ class ClusterRecovery(_message.Message):
     def __init__(self, cluster_id_before: _Optional[str] = ..., node_id: _Optional[int] = ..., at_ms: _Optional[int] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("node_id", "address")
+    __slots__ = ("node_id", "address", "rack")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    RACK_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     address: str
-    def __init__(self, node_id: _Optional[int] = ..., address: _Optional[str] = ...) -> None: ...
+    rack: str
+    def __init__(self, node_id: _Optional[int] = ..., address: _Optional[str] = ..., rack: _Optional[str] = ...) -> None: ...
 
 class GetClusterStatusRequest(_message.Message):
     __slots__ = ("min_metadata_version",)
@@ -3361,12 +3365,14 @@ class InitWriterRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ...) -> None: ...
 
 class InitWriterResponse(_message.Message):
-    __slots__ = ("token", "can_split")
+    __slots__ = ("token", "can_split", "leaders")
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     CAN_SPLIT_FIELD_NUMBER: _ClassVar[int]
+    LEADERS_FIELD_NUMBER: _ClassVar[int]
     token: str
     can_split: bool
-    def __init__(self, token: _Optional[str] = ..., can_split: _Optional[bool] = ...) -> None: ...
+    leaders: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, token: _Optional[str] = ..., can_split: _Optional[bool] = ..., leaders: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class NewRecord(_message.Message):
     __slots__ = ("key", "value", "headers", "timestamp_ms", "partition")
@@ -3383,7 +3389,7 @@ class NewRecord(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., headers: _Optional[_Iterable[_Union[Header, _Mapping]]] = ..., timestamp_ms: _Optional[int] = ..., partition: _Optional[int] = ...) -> None: ...
 
 class WriteRequest(_message.Message):
-    __slots__ = ("topic", "records", "token", "transaction", "expected_offset", "per_key", "cursor", "may_split")
+    __slots__ = ("topic", "records", "token", "transaction", "expected_offset", "per_key", "cursor", "may_split", "may_postpone", "skipped_partitions")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
@@ -3392,6 +3398,8 @@ class WriteRequest(_message.Message):
     PER_KEY_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     MAY_SPLIT_FIELD_NUMBER: _ClassVar[int]
+    MAY_POSTPONE_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     topic: str
     records: _containers.RepeatedCompositeFieldContainer[NewRecord]
     token: str
@@ -3400,17 +3408,21 @@ class WriteRequest(_message.Message):
     per_key: bool
     cursor: str
     may_split: bool
-    def __init__(self, topic: _Optional[str] = ..., records: _Optional[_Iterable[_Union[NewRecord, _Mapping]]] = ..., token: _Optional[str] = ..., transaction: _Optional[_Union[TransactionHandle, _Mapping]] = ..., expected_offset: _Optional[int] = ..., per_key: _Optional[bool] = ..., cursor: _Optional[str] = ..., may_split: _Optional[bool] = ...) -> None: ...
+    may_postpone: bool
+    skipped_partitions: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, topic: _Optional[str] = ..., records: _Optional[_Iterable[_Union[NewRecord, _Mapping]]] = ..., token: _Optional[str] = ..., transaction: _Optional[_Union[TransactionHandle, _Mapping]] = ..., expected_offset: _Optional[int] = ..., per_key: _Optional[bool] = ..., cursor: _Optional[str] = ..., may_split: _Optional[bool] = ..., may_postpone: _Optional[bool] = ..., skipped_partitions: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class WriteResponse(_message.Message):
-    __slots__ = ("partitions", "offsets", "token")
+    __slots__ = ("partitions", "offsets", "token", "postponed")
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     OFFSETS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    POSTPONED_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedScalarFieldContainer[int]
     offsets: _containers.RepeatedScalarFieldContainer[int]
     token: str
-    def __init__(self, partitions: _Optional[_Iterable[int]] = ..., offsets: _Optional[_Iterable[int]] = ..., token: _Optional[str] = ...) -> None: ...
+    postponed: _containers.RepeatedCompositeFieldContainer[ErrorDetail]
+    def __init__(self, partitions: _Optional[_Iterable[int]] = ..., offsets: _Optional[_Iterable[int]] = ..., token: _Optional[str] = ..., postponed: _Optional[_Iterable[_Union[ErrorDetail, _Mapping]]] = ...) -> None: ...
 
 class StoredRecord(_message.Message):
     __slots__ = ("key", "value", "headers", "timestamp_ms", "offset", "partition", "topic")
@@ -3480,7 +3492,7 @@ class ReadResponse(_message.Message):
     def __init__(self, records: _Optional[_Iterable[_Union[StoredRecord, _Mapping]]] = ..., cursor: _Optional[str] = ..., is_at_end: _Optional[bool] = ..., errors: _Optional[_Iterable[_Union[ErrorDetail, _Mapping]]] = ..., next_offsets: _Optional[_Mapping[int, int]] = ..., held_back: _Optional[int] = ..., only_key: _Optional[bool] = ...) -> None: ...
 
 class PollRequest(_message.Message):
-    __slots__ = ("group", "topics", "token", "max_records", "wait_ms", "lease_ms", "start", "manual_commit", "max_message_bytes", "client_id", "instance_id", "continues")
+    __slots__ = ("group", "topics", "token", "max_records", "wait_ms", "lease_ms", "start", "manual_commit", "max_message_bytes", "client_id", "instance_id", "continues", "wants_parts", "rack")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
@@ -3493,6 +3505,8 @@ class PollRequest(_message.Message):
     CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
     INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
     CONTINUES_FIELD_NUMBER: _ClassVar[int]
+    WANTS_PARTS_FIELD_NUMBER: _ClassVar[int]
+    RACK_FIELD_NUMBER: _ClassVar[int]
     group: str
     topics: _containers.RepeatedScalarFieldContainer[str]
     token: str
@@ -3505,10 +3519,12 @@ class PollRequest(_message.Message):
     client_id: str
     instance_id: str
     continues: bool
-    def __init__(self, group: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., token: _Optional[str] = ..., max_records: _Optional[int] = ..., wait_ms: _Optional[int] = ..., lease_ms: _Optional[int] = ..., start: _Optional[_Union[StartPosition, _Mapping]] = ..., manual_commit: _Optional[bool] = ..., max_message_bytes: _Optional[int] = ..., client_id: _Optional[str] = ..., instance_id: _Optional[str] = ..., continues: _Optional[bool] = ...) -> None: ...
+    wants_parts: bool
+    rack: str
+    def __init__(self, group: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., token: _Optional[str] = ..., max_records: _Optional[int] = ..., wait_ms: _Optional[int] = ..., lease_ms: _Optional[int] = ..., start: _Optional[_Union[StartPosition, _Mapping]] = ..., manual_commit: _Optional[bool] = ..., max_message_bytes: _Optional[int] = ..., client_id: _Optional[str] = ..., instance_id: _Optional[str] = ..., continues: _Optional[bool] = ..., wants_parts: _Optional[bool] = ..., rack: _Optional[str] = ...) -> None: ...
 
 class PollResponse(_message.Message):
-    __slots__ = ("records", "token", "lease_expired", "errors", "lost_records", "owned_partitions", "held_back", "is_continued", "has_more")
+    __slots__ = ("records", "token", "lease_expired", "errors", "lost_records", "owned_partitions", "held_back", "is_continued", "parts")
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     LEASE_EXPIRED_FIELD_NUMBER: _ClassVar[int]
@@ -3517,7 +3533,7 @@ class PollResponse(_message.Message):
     OWNED_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     HELD_BACK_FIELD_NUMBER: _ClassVar[int]
     IS_CONTINUED_FIELD_NUMBER: _ClassVar[int]
-    HAS_MORE_FIELD_NUMBER: _ClassVar[int]
+    PARTS_FIELD_NUMBER: _ClassVar[int]
     records: _containers.RepeatedCompositeFieldContainer[StoredRecord]
     token: str
     lease_expired: bool
@@ -3526,8 +3542,16 @@ class PollResponse(_message.Message):
     owned_partitions: int
     held_back: int
     is_continued: bool
-    has_more: bool
-    def __init__(self, records: _Optional[_Iterable[_Union[StoredRecord, _Mapping]]] = ..., token: _Optional[str] = ..., lease_expired: _Optional[bool] = ..., errors: _Optional[_Iterable[_Union[ErrorDetail, _Mapping]]] = ..., lost_records: _Optional[int] = ..., owned_partitions: _Optional[int] = ..., held_back: _Optional[int] = ..., is_continued: _Optional[bool] = ..., has_more: _Optional[bool] = ...) -> None: ...
+    parts: _containers.RepeatedCompositeFieldContainer[PollPart]
+    def __init__(self, records: _Optional[_Iterable[_Union[StoredRecord, _Mapping]]] = ..., token: _Optional[str] = ..., lease_expired: _Optional[bool] = ..., errors: _Optional[_Iterable[_Union[ErrorDetail, _Mapping]]] = ..., lost_records: _Optional[int] = ..., owned_partitions: _Optional[int] = ..., held_back: _Optional[int] = ..., is_continued: _Optional[bool] = ..., parts: _Optional[_Iterable[_Union[PollPart, _Mapping]]] = ...) -> None: ...
+
+class PollPart(_message.Message):
+    __slots__ = ("token", "node_id")
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    token: str
+    node_id: int
+    def __init__(self, token: _Optional[str] = ..., node_id: _Optional[int] = ...) -> None: ...
 
 class CommitRequest(_message.Message):
     __slots__ = ("group", "token", "transaction", "leave", "abandon", "offsets", "renew")
@@ -4047,7 +4071,7 @@ class AbortTransactionResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class TakeRequest(_message.Message):
-    __slots__ = ("queue", "max_messages", "wait_ms", "lease_ms", "max_message_bytes", "client_id", "virtual_host")
+    __slots__ = ("queue", "max_messages", "wait_ms", "lease_ms", "max_message_bytes", "client_id", "virtual_host", "extra_messages")
     QUEUE_FIELD_NUMBER: _ClassVar[int]
     MAX_MESSAGES_FIELD_NUMBER: _ClassVar[int]
     WAIT_MS_FIELD_NUMBER: _ClassVar[int]
@@ -4055,6 +4079,7 @@ class TakeRequest(_message.Message):
     MAX_MESSAGE_BYTES_FIELD_NUMBER: _ClassVar[int]
     CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
     VIRTUAL_HOST_FIELD_NUMBER: _ClassVar[int]
+    EXTRA_MESSAGES_FIELD_NUMBER: _ClassVar[int]
     queue: str
     max_messages: int
     wait_ms: int
@@ -4062,7 +4087,8 @@ class TakeRequest(_message.Message):
     max_message_bytes: int
     client_id: str
     virtual_host: str
-    def __init__(self, queue: _Optional[str] = ..., max_messages: _Optional[int] = ..., wait_ms: _Optional[int] = ..., lease_ms: _Optional[int] = ..., max_message_bytes: _Optional[int] = ..., client_id: _Optional[str] = ..., virtual_host: _Optional[str] = ...) -> None: ...
+    extra_messages: int
+    def __init__(self, queue: _Optional[str] = ..., max_messages: _Optional[int] = ..., wait_ms: _Optional[int] = ..., lease_ms: _Optional[int] = ..., max_message_bytes: _Optional[int] = ..., client_id: _Optional[str] = ..., virtual_host: _Optional[str] = ..., extra_messages: _Optional[int] = ...) -> None: ...
 
 class TakeResponse(_message.Message):
     __slots__ = ("messages", "errors", "held_back")

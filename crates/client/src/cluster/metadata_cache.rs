@@ -160,7 +160,8 @@ mod tests {
 
     fn two_nodes() -> MetadataCache {
         let mut cache = MetadataCache::default();
-        let node = |node_id, address: &str| NodeDescription { node_id, address: address.into() };
+        let node =
+            |node_id, address: &str| NodeDescription { node_id, address: address.into(), rack: String::new() };
         cache.update_nodes(&[node(1, "a:1"), node(2, "b:1")]);
         cache
     }
@@ -209,9 +210,9 @@ mod tests {
         let mut cache = two_nodes();
         cache.update_topic(&topic(Some(1), 5));
         assert!(!cache.lacks_nodes());
-        cache.update_nodes(&[NodeDescription { node_id: 1, address: "a:9".into() }]);
+        cache.update_nodes(&[NodeDescription { node_id: 1, address: "a:9".into(), rack: String::new() }]);
         assert_eq!(cache.leader_location(&key()), LeaderLocation::At("a:9".into()));
-        cache.update_nodes(&[NodeDescription { node_id: 2, address: "b:1".into() }]);
+        cache.update_nodes(&[NodeDescription { node_id: 2, address: "b:1".into(), rack: String::new() }]);
         assert_eq!(cache.leader_location(&key()), LeaderLocation::Unknown);
         assert!(cache.lacks_nodes());
     }

@@ -119,6 +119,7 @@ impl FakeNode {
         let node = |(node_id, address): (&u64, &String)| NodeDescription {
             node_id: *node_id,
             address: address.clone(),
+            rack: String::new(),
         };
         Ok(Response::new(DescribeClusterResponse {
             nodes: state.addresses.iter().map(node).collect(),

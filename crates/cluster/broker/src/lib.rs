@@ -77,8 +77,9 @@ pub use highwater_storage::StoreMetrics;
 pub use highwater_transactions::TransactionFilter;
 pub use memory::{BatchCache, ByteBudget, BytesPermit, OutboundBudget, OutboundBytes, Shortage};
 pub use partitions::{
-    EndWatch, EndWatcher, Location, NewRecords, Partitions, PendingCheck, PendingProduce, RequestMetrics,
-    SchemaChecks, Screening, StartAt, Submission, Subscribe, Subscription, SubscriptionRead, WriteTarget,
+    EndWatch, EndWatcher, FollowerRead, Location, NewRecords, Partitions, PendingCheck, PendingProduce,
+    RequestMetrics, SchemaChecks, Screening, StartAt, Submission, Subscribe, Subscription, SubscriptionRead,
+    WriteTarget,
 };
 pub use queues::{HostQueues, QueueError, QueueOnTopic, Queues, REPLY_ADDRESS_PREFIX, ReplyMailbox, Routes};
 pub use topics::{

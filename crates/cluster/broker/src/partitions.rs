@@ -36,6 +36,7 @@ use tokio_util::sync::CancellationToken;
 use crate::memory::{BatchCache, ByteBudget, OutboundBudget};
 
 pub use end_watch::{EndWatch, EndWatcher};
+pub use nearby_replica::FollowerRead;
 pub use produce::{PendingProduce, Submission};
 pub(crate) use request_metrics::LATENCY_FIRST_BOUND_US;
 use request_metrics::RequestCounters;

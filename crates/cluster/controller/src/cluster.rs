@@ -126,8 +126,9 @@ impl FeatureLevel {
     pub const CAREFUL_QUEUE_DELETIONS: Self = Self(22);
     /// A node asks a leader for a page with `FetchPage`, which older nodes do not have.
     pub const PAGE_FETCHES: Self = Self(22);
-    /// A `Write` outside a transaction can be split. An older node would refuse the retry of one that is half written.
-    pub const SPLIT_WRITES: Self = Self(22);
+    /// A `Write` can be split or postponed, a `Poll` divided into parts, and a lease released. An older node would refuse
+    /// the retry of a write that is half stored, and take a part for all that its member owns.
+    pub const PIPELINED_CALLS: Self = Self(22);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every

@@ -176,9 +176,9 @@ impl Cluster {
         self.image().has_level(FeatureLevel::PAGE_FETCHES)
     }
 
-    /// Returns whether every node knows `may_split` of `Write`.
-    pub fn all_nodes_split_writes(&self) -> bool {
-        self.image().has_level(FeatureLevel::SPLIT_WRITES)
+    /// See [`FeatureLevel::PIPELINED_CALLS`].
+    pub fn all_nodes_pipeline_calls(&self) -> bool {
+        self.image().has_level(FeatureLevel::PIPELINED_CALLS)
     }
 
     /// Returns whether this cluster was filled from a backup.
@@ -229,6 +229,11 @@ impl Cluster {
     pub fn reachable_node(&self, node: NodeId) -> Option<LeaderHint> {
         let is_other = node != self.own.id;
         leader_hint(&self.image(), node).filter(|_| is_other && self.is_reachable(node))
+    }
+
+    /// Returns the rack of a node, if it has one.
+    pub fn rack_of(&self, node: NodeId) -> Option<String> {
+        self.image().node(node)?.rack.clone()
     }
 
     /// Returns the client address of a node.

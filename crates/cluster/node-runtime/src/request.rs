@@ -45,7 +45,16 @@ pub enum ProduceData {
     /// A single RecordBatch v2, built by the producer.
     Batch(Bytes, FirstSequence, Option<InTransaction>),
     /// A batch that a node has built for a writer.
-    OfWriter(Bytes, Option<Condition>, Option<InTransaction>),
+    OfWriter {
+        /// A single RecordBatch v2.
+        batch: Bytes,
+        /// What must hold for it to be stored.
+        condition: Option<Condition>,
+        /// Its transaction.
+        within: Option<InTransaction>,
+        /// Whether it must directly follow the writer's batch before it.
+        is_continuation: bool,
+    },
     /// Individual records, which the broker combines into a single batch.
     Records(Vec<NewRecord>),
 }

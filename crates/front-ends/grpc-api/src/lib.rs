@@ -72,16 +72,17 @@ pub use self::call_layer::{CallStats, EndCall};
 pub use self::login_layer::StartingNode;
 
 /// HTTP/2 flow-control window of a stream: the amount of data that a client can send before the node reads any
-/// of it. Unread data does not count toward the inbound budget, so the window is small.
-const STREAM_WINDOW_BYTES: u32 = 512 << 10;
+/// of it. Unread data does not count toward the inbound budget, so the window should be small. But a call can send only
+/// this much in each round trip, which makes 100 MB/s at 20 ms.
+const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 /// HTTP/2 flow-control window of a connection.
 ///
 /// The size also limits how many small frames can be unread. For each unread frame shorter than 256 bytes, the
 /// HTTP/2 library adds the missing bytes to a total. It closes the connection if the total exceeds half of this
-/// window. With 8 MiB, a client can fill a stream's window with frames of only 29 bytes and still stay
+/// window. With 32 MiB, a client can fill a stream's window with frames of only 29 bytes and still stay
 /// connected while the handler waits, for example during an election. Frames that arrive faster than the node
 /// reads them are merged before the library counts them; see `join_data_frames.rs` in the `listener` crate.
-const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 /// Maximum size of a request's headers in bytes.
 const HEADER_LIST_BYTES_MAX: u32 = 16 << 10;
 /// Maximum number of streams that a client can open and reset before the node has accepted them. Exceeding this

@@ -23,7 +23,7 @@ pub(crate) async fn poll(caller: &Caller, mut request: v1::PollRequest) -> Resul
         owned_partitions,
         held_back,
         is_continued,
-        has_more,
+        parts,
     } = client.poll(request).await?.into_inner();
     let records = records.into_iter().map(record_to_json).collect();
     Ok(v1::PolledPage {
@@ -35,6 +35,6 @@ pub(crate) async fn poll(caller: &Caller, mut request: v1::PollRequest) -> Resul
         owned_partitions,
         held_back,
         is_continued,
-        has_more,
+        parts,
     })
 }

@@ -69,6 +69,7 @@ pub(crate) async fn take(
             queue,
             virtual_host,
             max_messages: 1,
+            extra_messages: 0,
             wait_ms,
             lease_ms,
             max_message_bytes: u32::MAX,

@@ -13,23 +13,24 @@ pub struct ClusterView<'a>(pub(crate) &'a Broker);
 
 impl<'a> ClusterView<'a> {
     delegate! { cluster: Cluster =>
-            fn identity() -> (ClusterId, NodeId);
-            fn version() -> u64;
-            fn is_restored() -> bool;
-            fn describe() -> Result<ClusterDescription, BrokerError>;
-            fn read_only() -> Option<String>;
-            fn is_reachable(node: NodeId) -> bool;
-            fn is_drained(node: NodeId) -> bool;
-    fn is_out_of_touch() -> bool;
-            fn partition_count(topic: &str) -> Option<u32>;
-            fn topic_name(topic: TopicId) -> Option<String>;
+        fn identity() -> (ClusterId, NodeId);
+        fn version() -> u64;
+        fn is_restored() -> bool;
+        fn describe() -> Result<ClusterDescription, BrokerError>;
+        fn read_only() -> Option<String>;
+        fn rack_of(node: NodeId) -> Option<String>;
+        fn is_reachable(node: NodeId) -> bool;
+        fn is_drained(node: NodeId) -> bool;
+        fn is_out_of_touch() -> bool;
+        fn partition_count(topic: &str) -> Option<u32>;
+        fn topic_name(topic: TopicId) -> Option<String>;
         fn is_keyed(topic: &str) -> bool;
-            fn kafka_brokers(listener: KafkaListener) -> Vec<KafkaBroker>;
-            fn kafka_broker(node: NodeId, listener: KafkaListener) -> Option<KafkaBroker>;
-            async fn wait_for_version(version: u64) -> Result<(), BrokerError>;
-            async fn refresh() -> Result<(), BrokerError>;
-            async fn has_lost_node(within: Duration) -> bool;
-        }
+        fn kafka_brokers(listener: KafkaListener) -> Vec<KafkaBroker>;
+        fn kafka_broker(node: NodeId, listener: KafkaListener) -> Option<KafkaBroker>;
+        async fn wait_for_version(version: u64) -> Result<(), BrokerError>;
+        async fn refresh() -> Result<(), BrokerError>;
+        async fn has_lost_node(within: Duration) -> bool;
+    }
 
     delegate! { partitions: Partitions =>
         fn known_leader(topic: &str, index: PartitionIndex) -> Option<(NodeId, LeaderEpoch)>;

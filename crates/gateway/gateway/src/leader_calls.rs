@@ -86,6 +86,7 @@ pub struct LeaderCalls<'a> {
     pub(crate) broker: &'a Broker,
     forwarding: &'a Forwarding,
     origin: Origin,
+    reads_followers: bool,
 }
 
 /// Decides for how long one call is repeated.
@@ -111,7 +112,12 @@ impl Session {
 impl<'a> LeaderCalls<'a> {
     /// A call from another node is executed here, and is not repeated.
     pub fn new(broker: &'a Broker, forwarding: &'a Forwarding, origin: Origin) -> Self {
-        Self { broker, forwarding, origin }
+        Self { broker, forwarding, origin, reads_followers: false }
+    }
+
+    /// Decides whether a fetch at this node may also be served by its follower of the partition.
+    pub fn reading_followers(self, reads_followers: bool) -> Self {
+        Self { reads_followers, ..self }
     }
 
     /// Returns the calls that this node makes for itself.

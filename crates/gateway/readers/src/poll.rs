@@ -8,12 +8,14 @@
 //! therefore needs no further commit, and the next call can commit, report the release and read at the same time.
 //!
 //! Invariant: a `Poll` that `continues` neither joins nor releases nor rewinds, because the client may still be working
-//! on the token's page. It leaves all of that to a later call without `continues`.
+//! on the token's page. It leaves all of that to a later call without `continues`. The same goes for a token that has
+//! only a part of the member's partitions.
 
 mod commit;
 mod member;
 mod owned_partitions;
 mod pace;
+mod parts;
 mod token;
 
 use std::net::SocketAddr;
@@ -29,6 +31,7 @@ use tokio::time::Instant;
 
 use self::member::{Interruption, LEASE_SLACK_MS, Member, is_fenced};
 use self::owned_partitions::{OwnedPartitions, is_lasting};
+use self::parts::{PARTS_MAX, Part};
 use self::token::Token;
 use crate::ReadSession;
 use crate::read::{Page, PageLimit, PageOptions, wait_time};
@@ -39,6 +42,8 @@ use highwater_gateway::calls::groups::convert::{group, instance, subscription};
 const WAIT_MS_DEFAULT: u32 = 5000;
 /// The tag and the value of `lost_records` or `is_continued`.
 const COUNT_BYTES: usize = 11;
+/// The lease begins with the response, so the last heartbeat must be within its slack.
+const HEARTBEAT_AGE_MAX: Duration = Duration::from_millis(LEASE_SLACK_MS as u64 / 2);
 
 /// A response, and records that belong in front of its own.
 type Polled = (v1::PollResponse, EncodedFields);
@@ -85,12 +90,19 @@ impl Poll<'_> {
             let message = "'continues' needs 'manual_commit', and the token of an earlier Poll";
             return Err(BrokerError::invalid_request(message));
         }
+        if self.request.wants_parts && !self.request.manual_commit {
+            return Err(BrokerError::invalid_request("'wants_parts' needs 'manual_commit'"));
+        }
         if self.request.token.is_empty() {
             self.check_topics().await?;
             return self.respond(self.new_member()?, Page::default());
         }
         let mut token = Token::parse(&self.request.token, &self.request.group)?;
         token.check_settings(self.request)?;
+        if token.part.is_some() && !self.request.continues {
+            let message = "the token is that of a part: poll with 'continues', or with the member's own token";
+            return Err(BrokerError::invalid_request(message));
+        }
         token.pace.note_return(self.session.broker.clock().now(), token.lease_ms);
         if token.subscribe(&self.request.topics) {
             self.check_topics().await?;
@@ -159,11 +171,11 @@ impl Poll<'_> {
         let options = PageOptions { records_max: size.records, ..self.page_options(&owned.next)? };
         let processed = if token.is_manual { Vec::new() } else { token.uncommitted() };
         let waits_until = if has_topic { self.waits_until } else { began };
-        let reading = self.read_while_assigned(member, &mut owned, &options, size.bytes, waits_until);
+        let reading = self.read_while_assigned(member, &mut owned, &options, size.bytes, waits_until, true);
         let ((), (mut page, change)) = try_join(member.commit(processed, None), reading).await?;
         // After the commit, which would undo a rewind.
         let lost_records = owned.move_into_logs(&mut page).await?;
-        let change = renew_if_late(member, began).await?.or(change);
+        let change = renew_if_late(member, began.elapsed()).await?.or(change);
         if let Some(membership) = change {
             return self.respond(token.successor().reassigned(membership), Page::default());
         }
@@ -177,7 +189,7 @@ impl Poll<'_> {
             return Err(error.clone());
         }
         page.errors.append(&mut deleted);
-        let (response, encoded) = self.respond(owned.next, page)?;
+        let (response, encoded) = self.respond_in_parts(owned.next, page, self.divides())?;
         Ok((v1::PollResponse { lost_records, ..response }, encoded))
     }
 
@@ -189,14 +201,27 @@ impl Poll<'_> {
             return Ok(None);
         }
         let mut owned = OwnedPartitions::new(member, token.continued(), &self.request.topics, self.start);
+        let recent =
+            token.part.and_then(|part| part.heartbeat_age(self.session)).filter(|age| *age < HEARTBEAT_AGE_MAX);
+        if recent.is_none() && !parts::check_in(self.session, &mut owned.next, &self.request.rack).await {
+            return Ok(None);
+        }
+        owned.reads_followers = parts::is_near(self.session, token, &self.request.rack);
         let size = token.pace.page_size(self.request.max_records, token.is_manual, token.record_bytes);
         let options = PageOptions { records_max: size.records, ..self.page_options(&owned.next)? };
-        let (page, change) =
-            self.read_while_assigned(member, &mut owned, &options, size.bytes, self.waits_until).await?;
+        let reading = self.read_while_assigned(
+            member,
+            &mut owned,
+            &options,
+            size.bytes,
+            self.waits_until,
+            recent.is_none(),
+        );
+        let (page, change) = reading.await?;
         let needs_care = |error: &BrokerError| is_lasting(error) || error.code == ErrorCode::OffsetOutOfRange;
         if change.is_some()
             || page.errors.iter().any(needs_care)
-            || renew_if_late(member, began).await?.is_some()
+            || renew_if_late(member, began.elapsed() + recent.unwrap_or_default()).await?.is_some()
         {
             return Ok(None);
         }
@@ -204,7 +229,7 @@ impl Poll<'_> {
         Ok(Some((v1::PollResponse { is_continued: true, ..response }, encoded)))
     }
 
-    /// Returns a page, or an empty one and the member's new state.
+    /// Returns a page, or an empty one and the member's new state. With `reports`, it begins with a heartbeat.
     async fn read_while_assigned(
         &self,
         member: &Member<'_>,
@@ -212,6 +237,7 @@ impl Poll<'_> {
         options: &PageOptions,
         bytes_wanted: Option<usize>,
         waits_until: Instant,
+        reports: bool,
     ) -> Result<(Page, Option<v1::GroupMembership>), BrokerError> {
         let reading = async {
             tokio::select! {
@@ -220,15 +246,28 @@ impl Poll<'_> {
                 interruption = member.watch() => Err(interruption),
             }
         };
-        let outcome = try_join(member.report(&self.request.topics), reading).await;
+        let report = async { if reports { member.report(&self.request.topics).await } else { Ok(()) } };
+        let outcome = try_join(report, reading).await;
         Interruption::split(outcome.map(|((), page)| page))
     }
 
-    fn page_options(&self, token: &Token) -> Result<PageOptions, BrokerError> {
-        self.limit.page_options(self.request.max_records, token.response_bytes_max())
+    fn divides(&self) -> bool {
+        self.request.wants_parts
+            && !self.request.continues
+            && self.session.broker.cluster().all_nodes_pipeline_calls()
     }
 
-    fn respond(&self, mut next: Token, page: Page) -> Result<Polled, BrokerError> {
+    fn page_options(&self, token: &Token) -> Result<PageOptions, BrokerError> {
+        let bytes = token.response_bytes_max();
+        let of_parts = if self.divides() { PARTS_MAX * (bytes + 2 * Part::BYTES_MAX) } else { 0 };
+        self.limit.page_options(self.request.max_records, bytes + of_parts)
+    }
+
+    fn respond(&self, next: Token, page: Page) -> Result<Polled, BrokerError> {
+        self.respond_in_parts(next, page, false)
+    }
+
+    fn respond_in_parts(&self, mut next: Token, page: Page, has_parts: bool) -> Result<Polled, BrokerError> {
         // A new assignment can make the token too large for the client.
         self.page_options(&next)?;
         next.pace.note_response(self.session.broker.clock().now(), page.count);
@@ -237,7 +276,7 @@ impl Poll<'_> {
             token: next.to_text()?,
             owned_partitions: next.owned.len().try_into().unwrap_or(u32::MAX),
             held_back: page.held_back,
-            has_more: page.count > 0 && !page.is_at_end,
+            parts: if has_parts { parts::divide(self.session, &next, &self.request.rack)? } else { Vec::new() },
             ..Default::default()
         };
         let bytes = || response.encoded_len() + page.encoded.size_bytes() + COUNT_BYTES;
@@ -246,12 +285,9 @@ impl Poll<'_> {
     }
 }
 
-/// The lease begins with the response, so the last heartbeat must be within its slack. Returns a change of the membership.
-async fn renew_if_late(
-    member: &Member<'_>,
-    began: Instant,
-) -> Result<Option<v1::GroupMembership>, BrokerError> {
-    if began.elapsed() <= Duration::from_millis((LEASE_SLACK_MS / 2).into()) {
+/// Takes the age of the last heartbeat. Returns a change of the membership.
+async fn renew_if_late(member: &Member<'_>, age: Duration) -> Result<Option<v1::GroupMembership>, BrokerError> {
+    if age <= HEARTBEAT_AGE_MAX {
         return Ok(None);
     }
     Ok(Interruption::split(member.renew().await)?.1)

@@ -4,6 +4,8 @@
 //! Records below the high watermark never change, so every replica that has them can serve them, unless the
 //! topic is compacted. Only a serving leader knows the exact high watermark (R18).
 
+use std::ops::RangeInclusive;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -270,19 +272,20 @@ impl<R: Replica> Partition<R> {
         }
     }
 
+    /// Returns the offsets from which this replica can be read as a follower, or `None` if it cannot.
+    pub fn follower_offsets(&self) -> Option<RangeInclusive<Offset>> {
+        let follows = matches!(self.inner.serving_status(), Err(PartitionError::NotLeader { leader: Some(_) }));
+        let watermarks = self.inner.replica.watermarks();
+        (follows && !self.is_compacted()).then(|| watermarks.log_start()..=watermarks.log_end())
+    }
+
     /// Checks that this replica can serve reads at `offset`. The offset must be between the log start and the
     /// high watermark, both inclusive. Returns true if the high watermark is exact, which only a serving leader
     /// can guarantee.
     fn check_readable(&self, source: ReadFrom, offset: Offset) -> Result<bool, PartitionError> {
         let serving = self.inner.serving_status();
-        if source == ReadFrom::AnyReplica
-            && !self.is_compacted()
-            && matches!(serving, Err(PartitionError::NotLeader { leader: Some(_) }))
-        {
-            let watermarks = self.inner.replica.watermarks();
-            if (watermarks.log_start()..=watermarks.log_end()).contains(&offset) {
-                return Ok(false);
-            }
+        if source == ReadFrom::AnyReplica && self.follower_offsets().is_some_and(|own| own.contains(&offset)) {
+            return Ok(false);
         }
         if let Err(error @ (PartitionError::NotLeader { .. } | PartitionError::Stopped)) = serving {
             return Err(error);

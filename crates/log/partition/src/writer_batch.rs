@@ -24,6 +24,8 @@ pub struct WriterBatch {
     pub batch: Batch,
     /// The batch is appended only if this holds.
     pub condition: Option<Condition>,
+    /// Whether the request has an earlier batch for the partition, without which this one must not be appended.
+    pub is_continuation: bool,
     /// When the writer stops waiting.
     pub deadline: Instant,
 }
@@ -73,7 +75,7 @@ impl<R: Replica> Partition<R> {
         };
         let is_conditional = checked.batch.producer_id().is_some() || sent.condition.is_some();
         if is_conditional || checked.batch.size_in_bytes() > MERGED_BYTES_MAX {
-            let first = FirstSequence::OfWriter;
+            let first = if sent.is_continuation { FirstSequence::NotFirst } else { FirstSequence::OfWriter };
             return NewAppend::of_batch(&self.inner, checked, first, expected, &config, sent.deadline);
         }
         let records = checked.batch.records().map(|record| record.map(new_record));

@@ -55,7 +55,12 @@ async fn write(node: &Node, model: &mut Model, keys: &[u64], compression: Compre
 
 async fn write_since(node: &Node, keys: &[u64], since: i64) -> Result<i64, PartitionError> {
     let condition = Some(Condition::KeysUnchangedSince(Offset(since)));
-    let sent = WriterBatch { batch: batch(keys, Compression::None), condition, deadline: soon() };
+    let sent = WriterBatch {
+        batch: batch(keys, Compression::None),
+        condition,
+        is_continuation: false,
+        deadline: soon(),
+    };
     let append = node.partition.new_append_of_writer(&sent, None)?;
     Ok(node.partition.append_if_unchanged(append, &sent, Offset(since)).await?.base_offset.0)
 }
@@ -65,7 +70,12 @@ async fn hold_up_queue(node: &Node, disk: &SimDisk) -> PendingAppend {
     disk.set_sync_delay(500..501);
     timeout(MOMENT, write_since(node, &[1], 0)).await.expect_err("the sync is slow");
     let condition = Some(Condition::EndsAt(Offset(100)));
-    let sent = WriterBatch { batch: batch(&[2], Compression::None), condition, deadline: soon() };
+    let sent = WriterBatch {
+        batch: batch(&[2], Compression::None),
+        condition,
+        is_continuation: false,
+        deadline: soon(),
+    };
     let blocker = node.partition.new_append_of_writer(&sent, None).unwrap().wait_and_queue().await.unwrap();
     sleep(MOMENT).await;
     blocker
@@ -301,7 +311,8 @@ async fn a_write_whose_caller_goes_away_while_it_is_queued_keeps_the_memory_by_w
     let zeros = vec![0; 15 << 19];
     (0..2).for_each(|_| builder.append(Some(&key(1)), Some(&zeros), &[], START).unwrap());
     let condition = Some(Condition::KeysUnchangedSince(Offset::ZERO));
-    let sent = WriterBatch { batch: builder.build().unwrap(), condition, deadline: soon() };
+    let sent =
+        WriterBatch { batch: builder.build().unwrap(), condition, is_continuation: false, deadline: soon() };
     let new_append = || node.partition.new_append_of_writer(&sent, None);
     // A process has room for eight such batches.
     let _others: Vec<_> = (0..7).map(|_| new_append().unwrap()).collect();

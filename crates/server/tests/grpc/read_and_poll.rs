@@ -5,6 +5,7 @@ mod continued_polls;
 mod members;
 mod pages;
 mod partial_commits;
+mod parts;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,6 +1,7 @@
 //! Tests `InitWriter` and `Write` with a generated client.
 
 mod added_partitions;
+mod postponed;
 mod split;
 
 use std::time::Duration;

@@ -247,3 +247,33 @@ fn a_crowd_of_workers_waits_on_its_node_and_each_gets_a_message_of_a_burst() {
         assert_eq!(offsets, Vec::from_iter(0..CROWD as i64));
     });
 }
+
+#[tokio::test]
+async fn extra_messages_are_never_returned_ones_and_a_released_one_counts_no_return() {
+    let (_node, mut queues, mut worker) = start(v1::CreateQueueRequest::default()).await;
+    put(&mut queues, QUEUE, &["a", "b", "c", "d"]).await;
+    let with_extra = |extra_messages| v1::TakeRequest { extra_messages, ..at_once(1) };
+    let taken = worker.ask(with_extra(2)).await;
+    assert_eq!(offsets_and_returns(&taken), [(0, 0), (1, 0), (2, 0)]);
+    for (message, outcome) in
+        taken.messages.iter().zip([v1::Outcome::Requeue, v1::Outcome::Requeue, v1::Outcome::Release])
+    {
+        assert!(worker.settle(message, outcome).await);
+    }
+    for expected in [&[(0, 1)][..], &[(1, 1)], &[(2, 0), (3, 0)]] {
+        assert_eq!(offsets_and_returns(&worker.ask(with_extra(10)).await), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_queue_with_priorities_or_a_strict_delivery_limit_gives_no_extra_messages() {
+    for settings in [
+        v1::CreateQueueRequest { max_priority: Some(5), ..Default::default() },
+        v1::CreateQueueRequest { delivery_limit: Some(1), ..Default::default() },
+    ] {
+        let (_node, mut queues, mut worker) = start(settings).await;
+        put(&mut queues, QUEUE, &["a", "b"]).await;
+        let taken = worker.ask(v1::TakeRequest { extra_messages: 10, ..at_once(1) }).await;
+        assert_eq!(offsets_and_returns(&taken), [(0, 0)]);
+    }
+}

@@ -162,15 +162,16 @@ impl Partitions {
                 let screening = check.as_mut().and_then(SchemaCheck::screen);
                 (i64::from(batch.record_count()), route.partition.new_append(batch, first, deadline, screening))
             }
-            ProduceData::OfWriter(bytes, condition, within) => {
-                let batch = self.parse(bytes, &route)?;
+            ProduceData::OfWriter { batch, condition, within, is_continuation } => {
+                let batch = self.parse(batch, &route)?;
                 waits.transaction = self.unadmitted(&batch, within, &route)?;
                 check = self.schema_check(&route.topic, || NewRecords::Batch(batch.clone()))?;
                 let screening = check.as_mut().and_then(SchemaCheck::screen);
                 if let Some(Condition::KeysUnchangedSince(since)) = condition {
                     waits.keys_since = Some(since);
                 }
-                let sent = of_writer.insert(Box::new(WriterBatch { batch, condition, deadline }));
+                let sent =
+                    of_writer.insert(Box::new(WriterBatch { batch, condition, is_continuation, deadline }));
                 (i64::from(sent.batch.record_count()), route.partition.new_append_of_writer(sent, screening))
             }
             ProduceData::Records(records) => {

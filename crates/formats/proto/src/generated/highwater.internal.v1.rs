@@ -2696,6 +2696,9 @@ pub struct FetchPageRequest {
     /// Its format and its max_message_bytes are ignored.
     #[prost(message, optional, tag = "1")]
     pub fetch: ::core::option::Option<super::super::v1::FetchRequest>,
+    /// Asks for nothing, but says that a member will read these partitions from a follower.
+    #[prost(bool, tag = "2")]
+    pub announces_follower_reader: bool,
 }
 /// The records of a page.
 #[derive(Clone, PartialEq, ::prost::Message)]

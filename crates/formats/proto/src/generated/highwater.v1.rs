@@ -1497,6 +1497,9 @@ pub struct NodeDescription {
     /// gRPC address for clients, as host:port.
     #[prost(string, tag = "2")]
     pub address: ::prost::alloc::string::String,
+    /// Rack of the node. Empty if none is configured.
+    #[prost(string, tag = "3")]
+    pub rack: ::prost::alloc::string::String,
 }
 /// Requests the health of the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10858,6 +10861,996 @@ pub mod group_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// A new writer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InitWriterRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+}
+/// The writer can begin.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InitWriterResponse {
+    /// For its first Write.
+    #[prost(string, tag = "1")]
+    pub token: ::prost::alloc::string::String,
+    /// Whether Write can have "may_split" and "may_postpone". It can from feature level 22 on.
+    #[prost(bool, tag = "2")]
+    pub can_split: bool,
+    /// With "can_split": the id of each partition's leader, or 0. A Write to that node is not forwarded.
+    #[prost(uint64, repeated, tag = "3")]
+    pub leaders: ::prost::alloc::vec::Vec<u64>,
+}
+/// A record to write.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NewRecord {
+    /// Key. An absent key differs from an empty one.
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub key: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Value. An absent value (a tombstone) differs from an empty one.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub value: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Headers, in order. Names can repeat.
+    #[prost(message, repeated, tag = "3")]
+    pub headers: ::prost::alloc::vec::Vec<Header>,
+    /// Milliseconds since the Unix epoch. By default, the time of the request.
+    #[prost(int64, optional, tag = "4")]
+    pub timestamp_ms: ::core::option::Option<i64>,
+    /// Partition index. By default, it is (murmur2(key) & 0x7fffffff) % partitions, as in Kafka's Java client. The
+    /// records of a request that have no key stay together, in a partition that changes from request to request.
+    #[prost(uint32, optional, tag = "6")]
+    pub partition: ::core::option::Option<u32>,
+}
+/// Records for a topic.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WriteRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// The records, at least one. Those of one partition must together fit into the topic's max.message.bytes. In a
+    /// transaction without expected_offset, only each record must. See also "may_split".
+    #[prost(message, repeated, tag = "2")]
+    pub records: ::prost::alloc::vec::Vec<NewRecord>,
+    /// From InitWriter, or from the response to the writer's previous Write. However often a request is repeated, its
+    /// records are then written once. Without a token, a repeated request can write them twice.
+    ///
+    /// A token that is outdated, or was used for other records, fails with OUT_OF_ORDER_SEQUENCE_NUMBER.
+    #[prost(string, tag = "3")]
+    pub token: ::prost::alloc::string::String,
+    /// Makes the records part of a transaction: see TransactionService. Needs a token. A writer can serve one
+    /// transaction after the other, but a transaction can have only one writer for each topic.
+    #[prost(message, optional, tag = "4")]
+    pub transaction: ::core::option::Option<TransactionHandle>,
+    /// Writes only if the first record gets this offset, so that nobody else has written since the client has read. All
+    /// records must go to one partition. If it ends elsewhere, the call fails with OFFSET_MISMATCH and the status
+    /// ABORTED, and the token stays valid. A record whose key has moved since partitions were added
+    /// must name its partition.
+    #[prost(int64, optional, tag = "5")]
+    pub expected_offset: ::core::option::Option<i64>,
+    /// For a topic with keyed=true: expected_offset applies only to the keys of the records. They are written unless one
+    /// of these keys has a record at or after that offset. Pass next_offsets of the Read that the decision rests on, or
+    /// the offset of the key's last record plus 1. With 0, the keys must have no record. A record of an open transaction
+    /// counts.
+    #[prost(bool, tag = "6")]
+    pub per_key: bool,
+    /// The cursor of the Read from which expected_offset comes. If the log has lost records since, as in a restore, the
+    /// call fails with OFFSET_MISMATCH, even though new records have got their offsets.
+    #[prost(string, tag = "7")]
+    pub cursor: ::prost::alloc::string::String,
+    /// Lets the node store the records of a partition in up to five batches of max.message.bytes, one after the other.
+    /// After a failure, a partition may then have only the first of its records. Needs a token, and no expected_offset.
+    #[prost(bool, tag = "8")]
+    pub may_split: bool,
+    /// Lets the call succeed although some partitions cannot store their records for now: see "postponed" of the response.
+    /// Needs a token, and neither a transaction nor expected_offset.
+    #[prost(bool, tag = "9")]
+    pub may_postpone: bool,
+    /// With "may_postpone": the records for these partitions are not written, and get the offset -1. Records without a
+    /// key go to another partition if there is one. Name the postponed partitions here to keep the order of their records.
+    #[prost(uint32, repeated, tag = "10")]
+    pub skipped_partitions: ::prost::alloc::vec::Vec<u32>,
+}
+/// Where the records are.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WriteResponse {
+    /// The partition of each record, in the order of the request.
+    #[prost(uint32, repeated, tag = "1")]
+    pub partitions: ::prost::alloc::vec::Vec<u32>,
+    /// The offset of each record, in the order of the request. -1 if its partition is postponed or skipped.
+    #[prost(int64, repeated, tag = "2")]
+    pub offsets: ::prost::alloc::vec::Vec<i64>,
+    /// For the writer's next Write. Empty if the request had no token.
+    #[prost(string, tag = "3")]
+    pub token: ::prost::alloc::string::String,
+    /// Why partitions have not confirmed their records, which may be stored all the same. Repeat the request with only
+    /// the records of these partitions, and ignore the token of that response. Meanwhile, the writer can go on with the
+    /// token above, in its other partitions.
+    #[prost(message, repeated, tag = "4")]
+    pub postponed: ::prost::alloc::vec::Vec<ErrorDetail>,
+}
+/// A record and its place.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredRecord {
+    /// Key. An absent key differs from an empty one.
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub key: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Value. Absent for a tombstone.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub value: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Headers, in order.
+    #[prost(message, repeated, tag = "3")]
+    pub headers: ::prost::alloc::vec::Vec<Header>,
+    /// Milliseconds since the Unix epoch. Absent if the record was stored without a timestamp.
+    #[prost(int64, optional, tag = "4")]
+    pub timestamp_ms: ::core::option::Option<i64>,
+    /// Offset in the partition.
+    #[prost(int64, tag = "5")]
+    pub offset: i64,
+    /// Partition index.
+    #[prost(uint32, tag = "6")]
+    pub partition: u32,
+    /// Name of the topic.
+    #[prost(string, tag = "7")]
+    pub topic: ::prost::alloc::string::String,
+}
+/// Where to read.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Partitions to read, at most 1000. By default all, also those that are added later.
+    #[prost(uint32, repeated, tag = "2")]
+    pub partitions: ::prost::alloc::vec::Vec<u32>,
+    /// Start in each partition. Defaults to the earliest record.
+    #[prost(message, optional, tag = "3")]
+    pub start: ::core::option::Option<StartPosition>,
+    /// Continues where an earlier response ended. Replaces "partitions", "partition_of_key", "start", "only_key" and
+    /// "only_latest". Fails with OFFSET_OUT_OF_RANGE if records after it have been deleted, or if the log has lost
+    /// records before it, as in a restore.
+    #[prost(string, tag = "4")]
+    pub cursor: ::prost::alloc::string::String,
+    /// Maximum number of records, up to 10000. 0 means 500.
+    #[prost(uint32, tag = "5")]
+    pub max_records: u32,
+    /// Maximum time to wait if there is no record yet, in milliseconds, up to 60000.
+    #[prost(uint32, tag = "6")]
+    pub wait_ms: u32,
+    /// Size of the largest response that the client accepts. 0 means gRPC's default, 4 MiB.
+    #[prost(uint32, tag = "7")]
+    pub max_message_bytes: u32,
+    /// Instead of "partitions": reads the partition that Write chooses for this key, with the records of all its keys.
+    /// Fails with INVALID_REQUEST if the key had another partition before some were added.
+    #[prost(bytes = "bytes", optional, tag = "8")]
+    pub partition_of_key: ::core::option::Option<::prost::bytes::Bytes>,
+    /// With "partition_of_key", for a topic with keyed=true: returns only the records of this key. With wait_ms, the call
+    /// waits for the key's next record.
+    #[prost(bool, tag = "9")]
+    pub only_key: bool,
+    /// With "only_key": returns only the key's newest record, which can be a tombstone. With the cursor, a call returns
+    /// the newest record that has been written since.
+    #[prost(bool, tag = "10")]
+    pub only_latest: bool,
+}
+/// Records, in order within each partition.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReadResponse {
+    /// The records.
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<StoredRecord>,
+    /// Position after these records.
+    #[prost(string, tag = "2")]
+    pub cursor: ::prost::alloc::string::String,
+    /// Whether the reader has got all records that were acknowledged before the call, except for those that held_back
+    /// counts.
+    #[prost(bool, tag = "3")]
+    pub is_at_end: bool,
+    /// Why partitions could not be read. The cursor keeps their positions. If no other partition has anything, the
+    /// call fails instead.
+    #[prost(message, repeated, tag = "4")]
+    pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
+    /// Where the cursor stands in each partition. At the end, this is the expected_offset for a Write.
+    #[prost(map = "uint32, int64", tag = "5")]
+    pub next_offsets: ::std::collections::HashMap<u32, i64>,
+    /// Number of offsets that cannot be read until an open transaction ends. They can hold acknowledged records. With
+    /// "only_key", it is 0 unless the key has a record there.
+    #[prost(uint64, tag = "6")]
+    pub held_back: u64,
+    /// Whether the node has left out the records of other keys.
+    #[prost(bool, tag = "7")]
+    pub only_key: bool,
+}
+/// A member asks for records.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PollRequest {
+    /// Name of the group.
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    /// Topics to consume, at least one. They must exist. If one is deleted, "errors" names it. If none is left, the call
+    /// fails with UNKNOWN_TOPIC_OR_PARTITION, and can be repeated once a topic is back.
+    #[prost(string, repeated, tag = "2")]
+    pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// From the previous response. Empty for a new member, whose first two responses have no records.
+    #[prost(string, tag = "3")]
+    pub token: ::prost::alloc::string::String,
+    /// Maximum number of records, up to 10000. With 0, it is 500 at first. A member that takes less than a quarter of a
+    /// second for them then gets more, up to 1 MB. With manual_commit, 0 means 500 records and 1 MB.
+    ///
+    /// A member whose lease has expired gets only as many records as it can process in half of its lease.
+    #[prost(uint32, tag = "4")]
+    pub max_records: u32,
+    /// Maximum time to wait if there is no record yet, in milliseconds, up to 60000. Absent means 5000.
+    #[prost(uint32, optional, tag = "5")]
+    pub wait_ms: ::core::option::Option<u32>,
+    /// Time that the member has for its next Poll, in milliseconds. After that, other members get its partitions. They
+    /// also wait this long if it crashes. From one second to 12 hours, and the same in all calls of a member. 0 means
+    /// five minutes.
+    #[prost(uint32, tag = "6")]
+    pub lease_ms: u32,
+    /// Start in partitions without a committed offset. Defaults to the earliest record.
+    #[prost(message, optional, tag = "7")]
+    pub start: ::core::option::Option<StartPosition>,
+    /// Whether only Commit commits records. Those that it has not committed come again with the next Poll, for example
+    /// after an aborted transaction. Required for transactions. The same in all calls of a member.
+    #[prost(bool, tag = "8")]
+    pub manual_commit: bool,
+    /// Size of the largest response that the client accepts. 0 means gRPC's default, 4 MiB.
+    #[prost(uint32, tag = "9")]
+    pub max_message_bytes: u32,
+    /// Human-readable name of the client. Shown in the description of the group.
+    #[prost(string, tag = "10")]
+    pub client_id: ::prost::alloc::string::String,
+    /// Name of a member that stays the same when its process restarts, and in all of its calls. A process that polls
+    /// without a token takes over the partitions of the member with this name at once. The earlier process then fails
+    /// with FENCED_INSTANCE, and must stop.
+    #[prost(string, tag = "11")]
+    pub instance_id: ::prost::alloc::string::String,
+    /// With manual_commit: asks for the records after those that came with the token, even if those are not committed. A
+    /// member can thus get its next page while it works, and commit less often. See "is_continued" of the response.
+    #[prost(bool, tag = "12")]
+    pub continues: bool,
+    /// With manual_commit: asks for "parts" in the response.
+    #[prost(bool, tag = "13")]
+    pub wants_parts: bool,
+    /// Rack of the client. Its parts are read from the replicas in that rack, where there are any.
+    #[prost(string, tag = "14")]
+    pub rack: ::prost::alloc::string::String,
+}
+/// Records for a member, in order within each partition.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PollResponse {
+    /// The records.
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<StoredRecord>,
+    /// For the member's next Poll or Commit.
+    #[prost(string, tag = "2")]
+    pub token: ::prost::alloc::string::String,
+    /// Whether the lease had expired. The previous records were not committed, and are delivered again. The token is
+    /// that of a new member.
+    #[prost(bool, tag = "3")]
+    pub lease_expired: bool,
+    /// Why partitions could not be read. Later calls try again. If an error is not retriable, like that of a record
+    /// above max_message_bytes, and no other partition has anything, the call fails instead. A QUARANTINED partition
+    /// never fails the call, because it may be repaired.
+    #[prost(message, repeated, tag = "4")]
+    pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
+    /// Number of records that retention deleted before the group could read them.
+    #[prost(uint64, tag = "5")]
+    pub lost_records: u64,
+    /// Number of partitions that the member owns. If it stays 0, other members have them all. One that has crashed keeps
+    /// its partitions until its lease ends.
+    #[prost(uint32, tag = "6")]
+    pub owned_partitions: u32,
+    /// Number of offsets that cannot be read until an open transaction ends. A full response counts only the partitions
+    /// that the node has looked at.
+    #[prost(uint64, tag = "7")]
+    pub held_back: u64,
+    /// With "continues": whether these records follow those of the request's token. A Commit with the new token then also
+    /// covers the earlier pages, unless it names offsets. If this is false, as when the member's partitions have changed,
+    /// ignore the response: commit what you have finished, and poll with the request's token, without "continues".
+    #[prost(bool, tag = "8")]
+    pub is_continued: bool,
+    /// With "wants_parts" and without "continues": the member's partitions, divided by the nodes that have their records.
+    /// Empty if the member cannot continue yet, and below feature level 22.
+    #[prost(message, repeated, tag = "9")]
+    pub parts: ::prost::alloc::vec::Vec<PollPart>,
+}
+/// Some partitions of a member. It can poll all its parts at the same time, each with "continues" and at its own node.
+///
+/// Each response has the token for the part's next Poll and for a Commit. That Commit covers the part's partitions, also
+/// their records that came with the member's token. Once a response lacks "is_continued", give all parts up, commit
+/// what you have finished, and poll with the member's token.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PollPart {
+    /// For the part's first Poll.
+    #[prost(string, tag = "1")]
+    pub token: ::prost::alloc::string::String,
+    /// The node that need not forward the part's polls, or 0. Any other node serves them too.
+    #[prost(uint64, tag = "2")]
+    pub node_id: u64,
+}
+/// Records that a member has processed.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CommitRequest {
+    /// Name of the group.
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    /// From the response with the records.
+    #[prost(string, tag = "2")]
+    pub token: ::prost::alloc::string::String,
+    /// If set, the commit takes effect with this transaction.
+    #[prost(message, optional, tag = "3")]
+    pub transaction: ::core::option::Option<TransactionHandle>,
+    /// Whether the member then leaves, so that others get its partitions at once. If such a call with a transaction
+    /// is repeated, it can fail with UNKNOWN_MEMBER. It is better to end the transaction, and then leave with "abandon".
+    ///
+    /// Without "transaction" and "offsets", a member with manual_commit leaves as with "abandon" if it has ever committed
+    /// in a transaction. It also does if one of its user's transactions may have been aborted since the Poll.
+    #[prost(bool, tag = "4")]
+    pub leave: bool,
+    /// Commits only "offsets", even if there are none. With "leave", the next owner gets the other records.
+    #[prost(bool, tag = "5")]
+    pub abandon: bool,
+    /// Commits only a part of the response: in each of these partitions, the records before the offset. The token stays
+    /// valid. Without manual_commit, the next Poll still commits the rest.
+    #[prost(message, repeated, tag = "6")]
+    pub offsets: ::prost::alloc::vec::Vec<ProcessedOffset>,
+    /// Starts the member's lease again, for a response that takes long to process. Commits only "offsets".
+    #[prost(bool, tag = "7")]
+    pub renew: bool,
+}
+/// How far a member has got in a partition of a response.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProcessedOffset {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Partition index.
+    #[prost(uint32, tag = "2")]
+    pub partition: u32,
+    /// Offset of the last processed record, plus 1. If a partition is named several times, the highest offset counts.
+    #[prost(int64, tag = "3")]
+    pub offset: i64,
+}
+/// The offsets are durable on a majority of the replicas.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CommitResponse {
+    /// Whether the node has committed only "offsets".
+    #[prost(bool, tag = "1")]
+    pub is_partial: bool,
+    /// With "renew": the member's partitions have changed, and it should call Poll soon. If it has to give some up, it has
+    /// one more lease for that, which cannot be renewed.
+    #[prost(bool, tag = "2")]
+    pub should_poll: bool,
+}
+/// Generated client implementations.
+pub mod record_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// For programs: start here.
+    ///
+    /// Writes and reads records. The node hashes keys, removes duplicates, finds leaders and keeps the leases of group
+    /// members, so a generated stub is a complete client.
+    ///
+    /// Any node serves any call, and nothing depends on a connection. All that a client must remember is in a token: each
+    /// response has the one for the next request. Tokens are opaque text.
+    ///
+    /// After UNAVAILABLE or DEADLINE_EXCEEDED, repeat the same request, on any node. That is harmless for every call,
+    /// except for a Write without a token. Give each attempt a deadline, because a paused node never answers.
+    #[derive(Debug, Clone)]
+    pub struct RecordServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl RecordServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> RecordServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> RecordServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            RecordServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns the token for the first Write to a topic. Each thread or task that writes needs its own.
+        pub async fn init_writer(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InitWriterRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InitWriterResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RecordService/InitWriter",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.RecordService", "InitWriter"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Writes records. They are committed when the call returns.
+        ///
+        /// Each partition stores all of its records or none. If a call fails, some partitions may have theirs. Repeating it
+        /// with the same token writes the rest, and returns the offsets of all. To give a call up instead, get a new token
+        /// from InitWriter. In a transaction, a partition may have a part of its records, so repeat the call or abort.
+        pub async fn write(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WriteRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RecordService/Write",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.RecordService", "Write"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Reads a topic without a group.
+        pub async fn read(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReadResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RecordService/Read",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.RecordService", "Read"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Consumes as a member of a group: commits the records that came with the token, renews the member's lease, and
+        /// returns the next records. Call it in a loop, and process all records of a response before the next call.
+        ///
+        /// Partitions change their owner only between two calls, or when a lease expires. A response can be empty at any
+        /// time.
+        pub async fn poll(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PollRequest>,
+        ) -> std::result::Result<tonic::Response<super::PollResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RecordService/Poll",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.RecordService", "Poll"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Commits all or some records of a Poll without asking for more: to save progress, in a transaction, or to leave the
+        /// group. Fails with FENCED_MEMBER or UNKNOWN_MEMBER if another member may have got the records. A transaction must
+        /// then be aborted.
+        pub async fn commit(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CommitRequest>,
+        ) -> std::result::Result<tonic::Response<super::CommitResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RecordService/Commit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.RecordService", "Commit"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+    }
+}
+/// Generated server implementations.
+pub mod record_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with RecordServiceServer.
+    #[async_trait]
+    pub trait RecordService: std::marker::Send + std::marker::Sync + 'static {
+        /// Returns the token for the first Write to a topic. Each thread or task that writes needs its own.
+        async fn init_writer(
+            &self,
+            request: tonic::Request<super::InitWriterRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InitWriterResponse>,
+            tonic::Status,
+        >;
+        /// Writes records. They are committed when the call returns.
+        ///
+        /// Each partition stores all of its records or none. If a call fails, some partitions may have theirs. Repeating it
+        /// with the same token writes the rest, and returns the offsets of all. To give a call up instead, get a new token
+        /// from InitWriter. In a transaction, a partition may have a part of its records, so repeat the call or abort.
+        async fn write(
+            &self,
+            request: tonic::Request<super::WriteRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status>;
+        /// Reads a topic without a group.
+        async fn read(
+            &self,
+            request: tonic::Request<super::ReadRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReadResponse>, tonic::Status>;
+        /// Consumes as a member of a group: commits the records that came with the token, renews the member's lease, and
+        /// returns the next records. Call it in a loop, and process all records of a response before the next call.
+        ///
+        /// Partitions change their owner only between two calls, or when a lease expires. A response can be empty at any
+        /// time.
+        async fn poll(
+            &self,
+            request: tonic::Request<super::PollRequest>,
+        ) -> std::result::Result<tonic::Response<super::PollResponse>, tonic::Status>;
+        /// Commits all or some records of a Poll without asking for more: to save progress, in a transaction, or to leave the
+        /// group. Fails with FENCED_MEMBER or UNKNOWN_MEMBER if another member may have got the records. A transaction must
+        /// then be aborted.
+        async fn commit(
+            &self,
+            request: tonic::Request<super::CommitRequest>,
+        ) -> std::result::Result<tonic::Response<super::CommitResponse>, tonic::Status>;
+    }
+    /// For programs: start here.
+    ///
+    /// Writes and reads records. The node hashes keys, removes duplicates, finds leaders and keeps the leases of group
+    /// members, so a generated stub is a complete client.
+    ///
+    /// Any node serves any call, and nothing depends on a connection. All that a client must remember is in a token: each
+    /// response has the one for the next request. Tokens are opaque text.
+    ///
+    /// After UNAVAILABLE or DEADLINE_EXCEEDED, repeat the same request, on any node. That is harmless for every call,
+    /// except for a Write without a token. Give each attempt a deadline, because a paused node never answers.
+    #[derive(Debug)]
+    pub struct RecordServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> RecordServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for RecordServiceServer<T>
+    where
+        T: RecordService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/highwater.v1.RecordService/InitWriter" => {
+                    #[allow(non_camel_case_types)]
+                    struct InitWriterSvc<T: RecordService>(pub Arc<T>);
+                    impl<
+                        T: RecordService,
+                    > tonic::server::UnaryService<super::InitWriterRequest>
+                    for InitWriterSvc<T> {
+                        type Response = super::InitWriterResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InitWriterRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RecordService>::init_writer(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InitWriterSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.RecordService/Write" => {
+                    #[allow(non_camel_case_types)]
+                    struct WriteSvc<T: RecordService>(pub Arc<T>);
+                    impl<
+                        T: RecordService,
+                    > tonic::server::UnaryService<super::WriteRequest> for WriteSvc<T> {
+                        type Response = super::WriteResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WriteRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RecordService>::write(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WriteSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.RecordService/Read" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadSvc<T: RecordService>(pub Arc<T>);
+                    impl<
+                        T: RecordService,
+                    > tonic::server::UnaryService<super::ReadRequest> for ReadSvc<T> {
+                        type Response = super::ReadResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RecordService>::read(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.RecordService/Poll" => {
+                    #[allow(non_camel_case_types)]
+                    struct PollSvc<T: RecordService>(pub Arc<T>);
+                    impl<
+                        T: RecordService,
+                    > tonic::server::UnaryService<super::PollRequest> for PollSvc<T> {
+                        type Response = super::PollResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PollRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RecordService>::poll(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PollSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.RecordService/Commit" => {
+                    #[allow(non_camel_case_types)]
+                    struct CommitSvc<T: RecordService>(pub Arc<T>);
+                    impl<
+                        T: RecordService,
+                    > tonic::server::UnaryService<super::CommitRequest>
+                    for CommitSvc<T> {
+                        type Response = super::CommitResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CommitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RecordService>::commit(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CommitSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for RecordServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "highwater.v1.RecordService";
+    impl<T> tonic::server::NamedService for RecordServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// A record. An absent key or value differs from an empty one.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HttpRecord {
@@ -11242,9 +12235,9 @@ pub struct PolledPage {
     /// With "continues": whether these records follow those of the request's token. Otherwise, ignore the response.
     #[prost(bool, tag = "8")]
     pub is_continued: bool,
-    /// Whether further records may be ready.
-    #[prost(bool, tag = "9")]
-    pub has_more: bool,
+    /// With "wants_parts": the member's partitions, divided by the nodes that have their records.
+    #[prost(message, repeated, tag = "9")]
+    pub parts: ::prost::alloc::vec::Vec<PollPart>,
 }
 /// A message for a queue.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12297,959 +13290,6 @@ pub mod monitor_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "highwater.v1.MonitorService";
     impl<T> tonic::server::NamedService for MonitorServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// A new writer.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InitWriterRequest {
-    /// Name of the topic.
-    #[prost(string, tag = "1")]
-    pub topic: ::prost::alloc::string::String,
-}
-/// The writer can begin.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InitWriterResponse {
-    /// For its first Write.
-    #[prost(string, tag = "1")]
-    pub token: ::prost::alloc::string::String,
-    /// Whether "may_split" of Write has an effect. It has from feature level 22 on.
-    #[prost(bool, tag = "2")]
-    pub can_split: bool,
-}
-/// A record to write.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct NewRecord {
-    /// Key. An absent key differs from an empty one.
-    #[prost(bytes = "bytes", optional, tag = "1")]
-    pub key: ::core::option::Option<::prost::bytes::Bytes>,
-    /// Value. An absent value (a tombstone) differs from an empty one.
-    #[prost(bytes = "bytes", optional, tag = "2")]
-    pub value: ::core::option::Option<::prost::bytes::Bytes>,
-    /// Headers, in order. Names can repeat.
-    #[prost(message, repeated, tag = "3")]
-    pub headers: ::prost::alloc::vec::Vec<Header>,
-    /// Milliseconds since the Unix epoch. By default, the time of the request.
-    #[prost(int64, optional, tag = "4")]
-    pub timestamp_ms: ::core::option::Option<i64>,
-    /// Partition index. By default, it is (murmur2(key) & 0x7fffffff) % partitions, as in Kafka's Java client. The
-    /// records of a request that have no key stay together, in a partition that changes from request to request.
-    #[prost(uint32, optional, tag = "6")]
-    pub partition: ::core::option::Option<u32>,
-}
-/// Records for a topic.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct WriteRequest {
-    /// Name of the topic.
-    #[prost(string, tag = "1")]
-    pub topic: ::prost::alloc::string::String,
-    /// The records, at least one. Those of one partition must together fit into the topic's max.message.bytes. In a
-    /// transaction without expected_offset, only each record must. See also "may_split".
-    #[prost(message, repeated, tag = "2")]
-    pub records: ::prost::alloc::vec::Vec<NewRecord>,
-    /// From InitWriter, or from the response to the writer's previous Write. However often a request is repeated, its
-    /// records are then written once. Without a token, a repeated request can write them twice.
-    ///
-    /// A token that is outdated, or was used for other records, fails with OUT_OF_ORDER_SEQUENCE_NUMBER.
-    #[prost(string, tag = "3")]
-    pub token: ::prost::alloc::string::String,
-    /// Makes the records part of a transaction: see TransactionService. Needs a token. A writer can serve one
-    /// transaction after the other, but a transaction can have only one writer for each topic.
-    #[prost(message, optional, tag = "4")]
-    pub transaction: ::core::option::Option<TransactionHandle>,
-    /// Writes only if the first record gets this offset, so that nobody else has written since the client has read. All
-    /// records must go to one partition. If it ends elsewhere, the call fails with OFFSET_MISMATCH and the status
-    /// ABORTED, and the token stays valid. A record whose key has moved since partitions were added
-    /// must name its partition.
-    #[prost(int64, optional, tag = "5")]
-    pub expected_offset: ::core::option::Option<i64>,
-    /// For a topic with keyed=true: expected_offset applies only to the keys of the records. They are written unless one
-    /// of these keys has a record at or after that offset. Pass next_offsets of the Read that the decision rests on, or
-    /// the offset of the key's last record plus 1. With 0, the keys must have no record. A record of an open transaction
-    /// counts.
-    #[prost(bool, tag = "6")]
-    pub per_key: bool,
-    /// The cursor of the Read from which expected_offset comes. If the log has lost records since, as in a restore, the
-    /// call fails with OFFSET_MISMATCH, even though new records have got their offsets.
-    #[prost(string, tag = "7")]
-    pub cursor: ::prost::alloc::string::String,
-    /// Lets the node store the records of a partition in up to five batches of max.message.bytes, one after the other.
-    /// After a failure, a partition may then have only the first of its records. Needs a token, and no expected_offset.
-    #[prost(bool, tag = "8")]
-    pub may_split: bool,
-}
-/// Where the records are.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct WriteResponse {
-    /// The partition of each record, in the order of the request.
-    #[prost(uint32, repeated, tag = "1")]
-    pub partitions: ::prost::alloc::vec::Vec<u32>,
-    /// The offset of each record, in the order of the request.
-    #[prost(int64, repeated, tag = "2")]
-    pub offsets: ::prost::alloc::vec::Vec<i64>,
-    /// For the writer's next Write. Empty if the request had no token.
-    #[prost(string, tag = "3")]
-    pub token: ::prost::alloc::string::String,
-}
-/// A record and its place.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct StoredRecord {
-    /// Key. An absent key differs from an empty one.
-    #[prost(bytes = "bytes", optional, tag = "1")]
-    pub key: ::core::option::Option<::prost::bytes::Bytes>,
-    /// Value. Absent for a tombstone.
-    #[prost(bytes = "bytes", optional, tag = "2")]
-    pub value: ::core::option::Option<::prost::bytes::Bytes>,
-    /// Headers, in order.
-    #[prost(message, repeated, tag = "3")]
-    pub headers: ::prost::alloc::vec::Vec<Header>,
-    /// Milliseconds since the Unix epoch. Absent if the record was stored without a timestamp.
-    #[prost(int64, optional, tag = "4")]
-    pub timestamp_ms: ::core::option::Option<i64>,
-    /// Offset in the partition.
-    #[prost(int64, tag = "5")]
-    pub offset: i64,
-    /// Partition index.
-    #[prost(uint32, tag = "6")]
-    pub partition: u32,
-    /// Name of the topic.
-    #[prost(string, tag = "7")]
-    pub topic: ::prost::alloc::string::String,
-}
-/// Where to read.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReadRequest {
-    /// Name of the topic.
-    #[prost(string, tag = "1")]
-    pub topic: ::prost::alloc::string::String,
-    /// Partitions to read, at most 1000. By default all, also those that are added later.
-    #[prost(uint32, repeated, tag = "2")]
-    pub partitions: ::prost::alloc::vec::Vec<u32>,
-    /// Start in each partition. Defaults to the earliest record.
-    #[prost(message, optional, tag = "3")]
-    pub start: ::core::option::Option<StartPosition>,
-    /// Continues where an earlier response ended. Replaces "partitions", "partition_of_key", "start", "only_key" and
-    /// "only_latest". Fails with OFFSET_OUT_OF_RANGE if records after it have been deleted, or if the log has lost
-    /// records before it, as in a restore.
-    #[prost(string, tag = "4")]
-    pub cursor: ::prost::alloc::string::String,
-    /// Maximum number of records, up to 10000. 0 means 500.
-    #[prost(uint32, tag = "5")]
-    pub max_records: u32,
-    /// Maximum time to wait if there is no record yet, in milliseconds, up to 60000.
-    #[prost(uint32, tag = "6")]
-    pub wait_ms: u32,
-    /// Size of the largest response that the client accepts. 0 means gRPC's default, 4 MiB.
-    #[prost(uint32, tag = "7")]
-    pub max_message_bytes: u32,
-    /// Instead of "partitions": reads the partition that Write chooses for this key, with the records of all its keys.
-    /// Fails with INVALID_REQUEST if the key had another partition before some were added.
-    #[prost(bytes = "bytes", optional, tag = "8")]
-    pub partition_of_key: ::core::option::Option<::prost::bytes::Bytes>,
-    /// With "partition_of_key", for a topic with keyed=true: returns only the records of this key. With wait_ms, the call
-    /// waits for the key's next record.
-    #[prost(bool, tag = "9")]
-    pub only_key: bool,
-    /// With "only_key": returns only the key's newest record, which can be a tombstone. With the cursor, a call returns
-    /// the newest record that has been written since.
-    #[prost(bool, tag = "10")]
-    pub only_latest: bool,
-}
-/// Records, in order within each partition.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ReadResponse {
-    /// The records.
-    #[prost(message, repeated, tag = "1")]
-    pub records: ::prost::alloc::vec::Vec<StoredRecord>,
-    /// Position after these records.
-    #[prost(string, tag = "2")]
-    pub cursor: ::prost::alloc::string::String,
-    /// Whether the reader has got all records that were acknowledged before the call, except for those that held_back
-    /// counts.
-    #[prost(bool, tag = "3")]
-    pub is_at_end: bool,
-    /// Why partitions could not be read. The cursor keeps their positions. If no other partition has anything, the
-    /// call fails instead.
-    #[prost(message, repeated, tag = "4")]
-    pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
-    /// Where the cursor stands in each partition. At the end, this is the expected_offset for a Write.
-    #[prost(map = "uint32, int64", tag = "5")]
-    pub next_offsets: ::std::collections::HashMap<u32, i64>,
-    /// Number of offsets that cannot be read until an open transaction ends. They can hold acknowledged records. With
-    /// "only_key", it is 0 unless the key has a record there.
-    #[prost(uint64, tag = "6")]
-    pub held_back: u64,
-    /// Whether the node has left out the records of other keys.
-    #[prost(bool, tag = "7")]
-    pub only_key: bool,
-}
-/// A member asks for records.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PollRequest {
-    /// Name of the group.
-    #[prost(string, tag = "1")]
-    pub group: ::prost::alloc::string::String,
-    /// Topics to consume, at least one. They must exist. If one is deleted, "errors" names it. If none is left, the call
-    /// fails with UNKNOWN_TOPIC_OR_PARTITION, and can be repeated once a topic is back.
-    #[prost(string, repeated, tag = "2")]
-    pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// From the previous response. Empty for a new member, whose first two responses have no records.
-    #[prost(string, tag = "3")]
-    pub token: ::prost::alloc::string::String,
-    /// Maximum number of records, up to 10000. With 0, it is 500 at first. A member that takes less than a quarter of a
-    /// second for them then gets more, up to 1 MB. With manual_commit, 0 means 500 records and 1 MB.
-    ///
-    /// A member whose lease has expired gets only as many records as it can process in half of its lease.
-    #[prost(uint32, tag = "4")]
-    pub max_records: u32,
-    /// Maximum time to wait if there is no record yet, in milliseconds, up to 60000. Absent means 5000.
-    #[prost(uint32, optional, tag = "5")]
-    pub wait_ms: ::core::option::Option<u32>,
-    /// Time that the member has for its next Poll, in milliseconds. After that, other members get its partitions. They
-    /// also wait this long if it crashes. From one second to 12 hours, and the same in all calls of a member. 0 means
-    /// five minutes.
-    #[prost(uint32, tag = "6")]
-    pub lease_ms: u32,
-    /// Start in partitions without a committed offset. Defaults to the earliest record.
-    #[prost(message, optional, tag = "7")]
-    pub start: ::core::option::Option<StartPosition>,
-    /// Whether only Commit commits records. Those that it has not committed come again with the next Poll, for example
-    /// after an aborted transaction. Required for transactions. The same in all calls of a member.
-    #[prost(bool, tag = "8")]
-    pub manual_commit: bool,
-    /// Size of the largest response that the client accepts. 0 means gRPC's default, 4 MiB.
-    #[prost(uint32, tag = "9")]
-    pub max_message_bytes: u32,
-    /// Human-readable name of the client. Shown in the description of the group.
-    #[prost(string, tag = "10")]
-    pub client_id: ::prost::alloc::string::String,
-    /// Name of a member that stays the same when its process restarts, and in all of its calls. A process that polls
-    /// without a token takes over the partitions of the member with this name at once. The earlier process then fails
-    /// with FENCED_INSTANCE, and must stop.
-    #[prost(string, tag = "11")]
-    pub instance_id: ::prost::alloc::string::String,
-    /// With manual_commit: asks for the records after those that came with the token, even if those are not committed. A
-    /// member can thus get its next page while it works, and commit less often. See "is_continued" of the response.
-    #[prost(bool, tag = "12")]
-    pub continues: bool,
-}
-/// Records for a member, in order within each partition.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PollResponse {
-    /// The records.
-    #[prost(message, repeated, tag = "1")]
-    pub records: ::prost::alloc::vec::Vec<StoredRecord>,
-    /// For the member's next Poll or Commit.
-    #[prost(string, tag = "2")]
-    pub token: ::prost::alloc::string::String,
-    /// Whether the lease had expired. The previous records were not committed, and are delivered again. The token is
-    /// that of a new member.
-    #[prost(bool, tag = "3")]
-    pub lease_expired: bool,
-    /// Why partitions could not be read. Later calls try again. If an error is not retriable, like that of a record
-    /// above max_message_bytes, and no other partition has anything, the call fails instead. A QUARANTINED partition
-    /// never fails the call, because it may be repaired.
-    #[prost(message, repeated, tag = "4")]
-    pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
-    /// Number of records that retention deleted before the group could read them.
-    #[prost(uint64, tag = "5")]
-    pub lost_records: u64,
-    /// Number of partitions that the member owns. If it stays 0, other members have them all. One that has crashed keeps
-    /// its partitions until its lease ends.
-    #[prost(uint32, tag = "6")]
-    pub owned_partitions: u32,
-    /// Number of offsets that cannot be read until an open transaction ends. A full response counts only the partitions
-    /// that the node has looked at.
-    #[prost(uint64, tag = "7")]
-    pub held_back: u64,
-    /// With "continues": whether these records follow those of the request's token. A Commit with the new token then also
-    /// covers the earlier pages, unless it names offsets. If this is false, as when the member's partitions have changed,
-    /// ignore the response: commit what you have finished, and poll with the request's token, without "continues".
-    #[prost(bool, tag = "8")]
-    pub is_continued: bool,
-    /// Whether further records may be ready.
-    #[prost(bool, tag = "9")]
-    pub has_more: bool,
-}
-/// Records that a member has processed.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CommitRequest {
-    /// Name of the group.
-    #[prost(string, tag = "1")]
-    pub group: ::prost::alloc::string::String,
-    /// From the response with the records.
-    #[prost(string, tag = "2")]
-    pub token: ::prost::alloc::string::String,
-    /// If set, the commit takes effect with this transaction.
-    #[prost(message, optional, tag = "3")]
-    pub transaction: ::core::option::Option<TransactionHandle>,
-    /// Whether the member then leaves, so that others get its partitions at once. If such a call with a transaction
-    /// is repeated, it can fail with UNKNOWN_MEMBER. It is better to end the transaction, and then leave with "abandon".
-    ///
-    /// Without "transaction" and "offsets", a member with manual_commit leaves as with "abandon" if it has ever committed
-    /// in a transaction. It also does if one of its user's transactions may have been aborted since the Poll.
-    #[prost(bool, tag = "4")]
-    pub leave: bool,
-    /// Commits only "offsets", even if there are none. With "leave", the next owner gets the other records.
-    #[prost(bool, tag = "5")]
-    pub abandon: bool,
-    /// Commits only a part of the response: in each of these partitions, the records before the offset. The token stays
-    /// valid. Without manual_commit, the next Poll still commits the rest.
-    #[prost(message, repeated, tag = "6")]
-    pub offsets: ::prost::alloc::vec::Vec<ProcessedOffset>,
-    /// Starts the member's lease again, for a response that takes long to process. Commits only "offsets".
-    #[prost(bool, tag = "7")]
-    pub renew: bool,
-}
-/// How far a member has got in a partition of a response.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ProcessedOffset {
-    /// Name of the topic.
-    #[prost(string, tag = "1")]
-    pub topic: ::prost::alloc::string::String,
-    /// Partition index.
-    #[prost(uint32, tag = "2")]
-    pub partition: u32,
-    /// Offset of the last processed record, plus 1. If a partition is named several times, the highest offset counts.
-    #[prost(int64, tag = "3")]
-    pub offset: i64,
-}
-/// The offsets are durable on a majority of the replicas.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CommitResponse {
-    /// Whether the node has committed only "offsets".
-    #[prost(bool, tag = "1")]
-    pub is_partial: bool,
-    /// With "renew": the member's partitions have changed, and it should call Poll soon. If it has to give some up, it has
-    /// one more lease for that, which cannot be renewed.
-    #[prost(bool, tag = "2")]
-    pub should_poll: bool,
-}
-/// Generated client implementations.
-pub mod record_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// For programs: start here.
-    ///
-    /// Writes and reads records. The node hashes keys, removes duplicates, finds leaders and keeps the leases of group
-    /// members, so a generated stub is a complete client.
-    ///
-    /// Any node serves any call, and nothing depends on a connection. All that a client must remember is in a token: each
-    /// response has the one for the next request. Tokens are opaque text.
-    ///
-    /// After UNAVAILABLE or DEADLINE_EXCEEDED, repeat the same request, on any node. That is harmless for every call,
-    /// except for a Write without a token. Give each attempt a deadline, because a paused node never answers.
-    #[derive(Debug, Clone)]
-    pub struct RecordServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl RecordServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> RecordServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> RecordServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            RecordServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Returns the token for the first Write to a topic. Each thread or task that writes needs its own.
-        pub async fn init_writer(
-            &mut self,
-            request: impl tonic::IntoRequest<super::InitWriterRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::InitWriterResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.RecordService/InitWriter",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.RecordService", "InitWriter"));
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Writes records. They are committed when the call returns.
-        ///
-        /// Each partition stores all of its records or none. If a call fails, some partitions may have theirs. Repeating it
-        /// with the same token writes the rest, and returns the offsets of all. To give a call up instead, get a new token
-        /// from InitWriter. In a transaction, a partition may have a part of its records, so repeat the call or abort.
-        pub async fn write(
-            &mut self,
-            request: impl tonic::IntoRequest<super::WriteRequest>,
-        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.RecordService/Write",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.RecordService", "Write"));
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Reads a topic without a group.
-        pub async fn read(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ReadRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReadResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.RecordService/Read",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.RecordService", "Read"));
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Consumes as a member of a group: commits the records that came with the token, renews the member's lease, and
-        /// returns the next records. Call it in a loop, and process all records of a response before the next call.
-        ///
-        /// Partitions change their owner only between two calls, or when a lease expires. A response can be empty at any
-        /// time.
-        pub async fn poll(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PollRequest>,
-        ) -> std::result::Result<tonic::Response<super::PollResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.RecordService/Poll",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.RecordService", "Poll"));
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-        /// Commits all or some records of a Poll without asking for more: to save progress, in a transaction, or to leave the
-        /// group. Fails with FENCED_MEMBER or UNKNOWN_MEMBER if another member may have got the records. A transaction must
-        /// then be aborted.
-        pub async fn commit(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CommitRequest>,
-        ) -> std::result::Result<tonic::Response<super::CommitResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::unary::ErasedCodec;
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.RecordService/Commit",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.RecordService", "Commit"));
-            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
-        }
-    }
-}
-/// Generated server implementations.
-pub mod record_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with RecordServiceServer.
-    #[async_trait]
-    pub trait RecordService: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns the token for the first Write to a topic. Each thread or task that writes needs its own.
-        async fn init_writer(
-            &self,
-            request: tonic::Request<super::InitWriterRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::InitWriterResponse>,
-            tonic::Status,
-        >;
-        /// Writes records. They are committed when the call returns.
-        ///
-        /// Each partition stores all of its records or none. If a call fails, some partitions may have theirs. Repeating it
-        /// with the same token writes the rest, and returns the offsets of all. To give a call up instead, get a new token
-        /// from InitWriter. In a transaction, a partition may have a part of its records, so repeat the call or abort.
-        async fn write(
-            &self,
-            request: tonic::Request<super::WriteRequest>,
-        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status>;
-        /// Reads a topic without a group.
-        async fn read(
-            &self,
-            request: tonic::Request<super::ReadRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReadResponse>, tonic::Status>;
-        /// Consumes as a member of a group: commits the records that came with the token, renews the member's lease, and
-        /// returns the next records. Call it in a loop, and process all records of a response before the next call.
-        ///
-        /// Partitions change their owner only between two calls, or when a lease expires. A response can be empty at any
-        /// time.
-        async fn poll(
-            &self,
-            request: tonic::Request<super::PollRequest>,
-        ) -> std::result::Result<tonic::Response<super::PollResponse>, tonic::Status>;
-        /// Commits all or some records of a Poll without asking for more: to save progress, in a transaction, or to leave the
-        /// group. Fails with FENCED_MEMBER or UNKNOWN_MEMBER if another member may have got the records. A transaction must
-        /// then be aborted.
-        async fn commit(
-            &self,
-            request: tonic::Request<super::CommitRequest>,
-        ) -> std::result::Result<tonic::Response<super::CommitResponse>, tonic::Status>;
-    }
-    /// For programs: start here.
-    ///
-    /// Writes and reads records. The node hashes keys, removes duplicates, finds leaders and keeps the leases of group
-    /// members, so a generated stub is a complete client.
-    ///
-    /// Any node serves any call, and nothing depends on a connection. All that a client must remember is in a token: each
-    /// response has the one for the next request. Tokens are opaque text.
-    ///
-    /// After UNAVAILABLE or DEADLINE_EXCEEDED, repeat the same request, on any node. That is harmless for every call,
-    /// except for a Write without a token. Give each attempt a deadline, because a paused node never answers.
-    #[derive(Debug)]
-    pub struct RecordServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> RecordServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for RecordServiceServer<T>
-    where
-        T: RecordService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/highwater.v1.RecordService/InitWriter" => {
-                    #[allow(non_camel_case_types)]
-                    struct InitWriterSvc<T: RecordService>(pub Arc<T>);
-                    impl<
-                        T: RecordService,
-                    > tonic::server::UnaryService<super::InitWriterRequest>
-                    for InitWriterSvc<T> {
-                        type Response = super::InitWriterResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::InitWriterRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RecordService>::init_writer(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = InitWriterSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.RecordService/Write" => {
-                    #[allow(non_camel_case_types)]
-                    struct WriteSvc<T: RecordService>(pub Arc<T>);
-                    impl<
-                        T: RecordService,
-                    > tonic::server::UnaryService<super::WriteRequest> for WriteSvc<T> {
-                        type Response = super::WriteResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::WriteRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RecordService>::write(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = WriteSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.RecordService/Read" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReadSvc<T: RecordService>(pub Arc<T>);
-                    impl<
-                        T: RecordService,
-                    > tonic::server::UnaryService<super::ReadRequest> for ReadSvc<T> {
-                        type Response = super::ReadResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReadRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RecordService>::read(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReadSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.RecordService/Poll" => {
-                    #[allow(non_camel_case_types)]
-                    struct PollSvc<T: RecordService>(pub Arc<T>);
-                    impl<
-                        T: RecordService,
-                    > tonic::server::UnaryService<super::PollRequest> for PollSvc<T> {
-                        type Response = super::PollResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PollRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RecordService>::poll(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PollSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/highwater.v1.RecordService/Commit" => {
-                    #[allow(non_camel_case_types)]
-                    struct CommitSvc<T: RecordService>(pub Arc<T>);
-                    impl<
-                        T: RecordService,
-                    > tonic::server::UnaryService<super::CommitRequest>
-                    for CommitSvc<T> {
-                        type Response = super::CommitResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CommitRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RecordService>::commit(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CommitSvc(inner);
-                        let codec = crate::unary::ErasedCodec;
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for RecordServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "highwater.v1.RecordService";
-    impl<T> tonic::server::NamedService for RecordServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
@@ -19185,6 +19225,11 @@ pub struct TakeRequest {
     /// Virtual host. Empty means "/".
     #[prost(string, tag = "7")]
     pub virtual_host: ::prost::alloc::string::String,
+    /// Number of further messages that the worker would keep waiting for its handlers. If it crashes, each counts a
+    /// return. So it gets none that has been returned before, and none from a queue with priorities or with a delivery
+    /// limit below 2. It also gets none below feature level 22, and at most 1000 messages in all.
+    #[prost(uint32, tag = "8")]
+    pub extra_messages: u32,
 }
 /// Messages for a worker.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -19294,6 +19339,8 @@ pub enum Outcome {
     Requeue = 2,
     /// The message cannot be processed. It goes to the dead-letter queue if there is one.
     Reject = 3,
+    /// The worker has not begun with this one of its "extra_messages". It is delivered again, and counts no return.
+    Release = 4,
 }
 impl Outcome {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -19306,6 +19353,7 @@ impl Outcome {
             Self::Finish => "OUTCOME_FINISH",
             Self::Requeue => "OUTCOME_REQUEUE",
             Self::Reject => "OUTCOME_REJECT",
+            Self::Release => "OUTCOME_RELEASE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -19315,6 +19363,7 @@ impl Outcome {
             "OUTCOME_FINISH" => Some(Self::Finish),
             "OUTCOME_REQUEUE" => Some(Self::Requeue),
             "OUTCOME_REJECT" => Some(Self::Reject),
+            "OUTCOME_RELEASE" => Some(Self::Release),
             _ => None,
         }
     }

@@ -143,6 +143,11 @@ unary_call!("highwater.v1.GroupService", "ListGroups", v1::ListGroupsRequest, v1
 unary_call!("highwater.v1.GroupService", "DescribeGroup", v1::DescribeGroupRequest, v1::DescribeGroupResponse);
 unary_call!("highwater.v1.GroupService", "DeleteGroup", v1::DeleteGroupRequest, v1::DeleteGroupResponse);
 unary_call!("highwater.v1.GroupService", "RemoveGroupMember", v1::RemoveGroupMemberRequest, v1::RemoveGroupMemberResponse);
+unary_call!("highwater.v1.RecordService", "InitWriter", v1::InitWriterRequest, v1::InitWriterResponse);
+unary_call!("highwater.v1.RecordService", "Write", v1::WriteRequest, v1::WriteResponse);
+unary_call!("highwater.v1.RecordService", "Read", v1::ReadRequest, v1::ReadResponse);
+unary_call!("highwater.v1.RecordService", "Poll", v1::PollRequest, v1::PollResponse);
+unary_call!("highwater.v1.RecordService", "Commit", v1::CommitRequest, v1::CommitResponse);
 unary_call!("highwater.v1.MonitorService", "GetMetricHistory", v1::GetMetricHistoryRequest, v1::GetMetricHistoryResponse);
 unary_call!("highwater.v1.MonitorService", "ListLags", v1::ListLagsRequest, v1::ListLagsResponse);
 unary_call!("highwater.v1.MonitorService", "ListConnections", v1::ListConnectionsRequest, v1::ListConnectionsResponse);
@@ -153,11 +158,6 @@ dispatch! { v1::monitor_service_server::MonitorService;
     list_connections(v1::ListConnectionsRequest),
     get_node_diagnostics(v1::GetNodeDiagnosticsRequest),
 }
-unary_call!("highwater.v1.RecordService", "InitWriter", v1::InitWriterRequest, v1::InitWriterResponse);
-unary_call!("highwater.v1.RecordService", "Write", v1::WriteRequest, v1::WriteResponse);
-unary_call!("highwater.v1.RecordService", "Read", v1::ReadRequest, v1::ReadResponse);
-unary_call!("highwater.v1.RecordService", "Poll", v1::PollRequest, v1::PollResponse);
-unary_call!("highwater.v1.RecordService", "Commit", v1::CommitRequest, v1::CommitResponse);
 unary_call!("highwater.v1.QueueService", "CreateQueue", v1::CreateQueueRequest, v1::CreateQueueResponse);
 unary_call!("highwater.v1.QueueService", "AlterQueue", v1::AlterQueueRequest, v1::AlterQueueResponse);
 unary_call!("highwater.v1.QueueService", "DeleteQueue", v1::DeleteQueueRequest, v1::DeleteQueueResponse);

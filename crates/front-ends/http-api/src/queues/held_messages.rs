@@ -155,7 +155,9 @@ impl Held {
             v1::Outcome::Unspecified | v1::Outcome::Finish => {
                 Request::Finish(v1::FinishMessages { delivery_ids })
             }
-            v1::Outcome::Requeue => Request::Requeue(v1::RequeueMessages { delivery_ids, delay_ms }),
+            v1::Outcome::Requeue | v1::Outcome::Release => {
+                Request::Requeue(v1::RequeueMessages { delivery_ids, delay_ms })
+            }
             v1::Outcome::Reject => Request::Reject(v1::RejectMessages { delivery_ids, error: request.error }),
         });
         // Heartbeats must not extend the wait.

@@ -70,7 +70,7 @@ async fn begin(caller: &Caller, request: v1::WriteRecordsRequest) -> Result<Topi
         expected_offset,
         per_key,
         cursor,
-        may_split: false,
+        ..Default::default()
     };
     caller.api.readers.session(session.clone()).check_cursor_of(&request).await?;
     Ok(session.begin_write(request, resend).await?)

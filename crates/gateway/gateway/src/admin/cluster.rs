@@ -28,7 +28,11 @@ impl AdminCall for v1::DescribeClusterRequest {
         {
             cluster.external_addresses = vec![(own.clone(), dialled.to_string())];
         }
-        let nodes = cluster.nodes.into_iter();
+        let nodes = cluster.nodes.into_iter().map(|(node, address)| v1::NodeDescription {
+            node_id: node.0,
+            address,
+            rack: call.session.cluster().rack_of(node).unwrap_or_default(),
+        });
         let recoveries = cluster.recoveries.into_iter().map(|recovery| v1::ClusterRecovery {
             cluster_id_before: recovery.was.to_string(),
             node_id: recovery.node.0,
@@ -36,7 +40,7 @@ impl AdminCall for v1::DescribeClusterRequest {
         });
         Ok(v1::DescribeClusterResponse {
             cluster_id: cluster.cluster_id.to_string(),
-            nodes: nodes.map(|(node, address)| v1::NodeDescription { node_id: node.0, address }).collect(),
+            nodes: nodes.collect(),
             controller_node_id: cluster.controller.map(|node| node.0),
             metadata_version: cluster.metadata_version,
             answering_node_id: cluster.answering_node.0,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
-use highwater_broker::{Broker, BrokerError, Fetch, FetchPartition, Isolation, LeaderHint};
+use highwater_broker::{Broker, BrokerError, Fetch, FetchPartition, Isolation, LeaderHint, PartitionRef};
 use highwater_proto::internal::v1::{FetchPageRequest, FetchPageResponse};
 use highwater_proto::v1;
 use highwater_proto::v1::fetch_result::Result as Outcome;
@@ -62,7 +62,15 @@ impl Session {
         &self,
         request: FetchPageRequest,
     ) -> BoxFuture<'_, Result<(FetchPageResponse, usize), BrokerError>> {
-        let fetch = |request| serve(&self.broker, request, FetchFormat::Page);
+        let fetch = async move |fetch| {
+            if !request.announces_follower_reader {
+                return serve(&self.broker, fetch, FetchFormat::Page).await;
+            }
+            for FetchPartition { topic, partition: index, .. } in parse(fetch)?.partitions {
+                self.broker.partitions().expect_follower_reader(&PartitionRef { topic, index });
+            }
+            Ok(Default::default())
+        };
         Box::pin(self.checked_fetch(request.fetch.unwrap_or_default(), fetch))
     }
 
@@ -189,7 +197,7 @@ async fn serve(
 ) -> Result<(FetchPageResponse, usize), BrokerError> {
     let asked: Vec<_> = request.partitions.iter().map(|asked| (asked.topic.clone(), asked.partition)).collect();
     let (mut response, mut bytes) = (FetchPageResponse::default(), 0);
-    let reads = fetch_here(broker, parse(request)?, format).await?;
+    let reads = fetch_here(broker, parse(request)?, format, false).await?;
     for ((topic, partition), LocalFetch { topic_id, result }) in asked.into_iter().zip(reads) {
         response.records.push(result.as_ref().map(|fetched| fetched.encoded.clone()).unwrap_or_default());
         bytes += result.as_ref().map_or(0, |fetched| fetched.size_bytes);

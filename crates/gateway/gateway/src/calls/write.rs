@@ -5,6 +5,7 @@
 
 mod append_batches;
 mod delivery;
+mod outcome;
 mod partition_batches;
 mod token;
 mod topic_write;
@@ -15,13 +16,14 @@ use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
 use highwater_broker::{BrokerError, TopicRef, WriteTarget};
 use highwater_proto::v1;
-use highwater_types::ErrorCode;
 use highwater_types::limits::ELECTION_PATIENCE;
+use highwater_types::{ErrorCode, PartitionIndex};
 use prost::Message as _;
 use tokio::time::timeout;
 
+pub use self::outcome::WriteOutcome;
 use self::token::Token;
-pub use self::topic_write::{TopicWrite, WriteOutcome};
+pub use self::topic_write::TopicWrite;
 use crate::compute::sized;
 use crate::{Session, to};
 
@@ -50,10 +52,11 @@ impl Session {
             let target = self.find_target(&topic, Resend::WholeRequest, |_| true).await?;
             let producer = self.broker.producer_ids().allocate().await?.id;
             let token = Token::first(&target, producer, self.broker.random().next_u64());
-            Ok(v1::InitWriterResponse {
-                token: token.encode(),
-                can_split: self.broker.cluster().all_nodes_split_writes(),
-            })
+            let can_split = self.broker.cluster().all_nodes_pipeline_calls();
+            let leader = |index| self.broker.partitions().known_leader(&topic.name, PartitionIndex(index));
+            let partitions = 0..if can_split { token.partitions } else { 0 };
+            let leaders = partitions.map(|index| leader(index).map_or(0, |(node, _)| node.0)).collect();
+            Ok(v1::InitWriterResponse { token: token.encode(), can_split, leaders })
         })
     }
 
@@ -85,11 +88,7 @@ impl Session {
                 }
                 self.rights.require(to::Transact, &handle.transactional_id)?;
             }
-            if request.may_split && (token.is_none() || request.expected_offset.is_some()) {
-                let message =
-                    "'may_split' needs a token from InitWriter, and cannot be combined with 'expected_offset'";
-                return Err(BrokerError::invalid_request(message));
-            }
+            check_options(&request)?;
             topic.id = token.map(|token| token.topic);
             let named = request.records.iter().filter_map(|record| record.partition).max();
             let highest = named.max(token.map(|token| token.partitions - 1)).unwrap_or(0);
@@ -146,6 +145,20 @@ impl Session {
 /// Returns whether a text is a writer's token. For fuzzers.
 pub fn is_token(text: &str) -> bool {
     Token::decode(text).is_ok()
+}
+
+fn check_options(request: &v1::WriteRequest) -> Result<(), BrokerError> {
+    let is_plain = !request.token.is_empty() && request.expected_offset.is_none();
+    let problem = if request.may_split && !is_plain {
+        "'may_split' needs a token from InitWriter, and cannot be combined with 'expected_offset'"
+    } else if request.may_postpone && (!is_plain || request.transaction.is_some()) {
+        "'may_postpone' needs a token from InitWriter, and cannot be combined with 'expected_offset' or a transaction"
+    } else if !request.skipped_partitions.is_empty() && !request.may_postpone {
+        "'skipped_partitions' needs 'may_postpone'"
+    } else {
+        return Ok(());
+    };
+    Err(BrokerError::invalid_request(problem))
 }
 
 fn is_unknown_topic(error: &BrokerError) -> bool {

@@ -20,6 +20,8 @@ const VALUE: u8 = 2 << 3 | 2;
 const HEADERS: u8 = 3 << 3 | 2;
 const TIMESTAMP: u8 = 4 << 3;
 const OFFSET: u8 = 5 << 3;
+const PARTITION: u8 = 6 << 3;
+const TOPIC: u8 = 7 << 3 | 2;
 
 /// What a record usually gains through its tags, its whole offset and its time.
 const NUMBERS_BYTES: usize = 16;
@@ -35,9 +37,11 @@ pub(crate) struct Encoder {
 
 impl Encoder {
     pub(crate) fn new(topic: &str, partition: u32, expected_bytes: usize) -> Self {
-        let shared = v1::StoredRecord { topic: topic.to_owned(), partition, ..Default::default() };
-        let out = Vec::with_capacity(expected_bytes);
-        Self { out, partition_and_topic: shared.encode_to_vec(), headers: Vec::new() }
+        // Even partition 0 is written. The Python package reads a field much faster if all records of a page have it.
+        let mut partition_and_topic = Vec::new();
+        put_number(&mut partition_and_topic, PARTITION, partition.into());
+        put_bytes(&mut partition_and_topic, TOPIC, Some(topic.as_bytes()));
+        Self { out: Vec::with_capacity(expected_bytes), partition_and_topic, headers: Vec::new() }
     }
 }
 

@@ -111,7 +111,7 @@ impl<'a> LeaderCalls<'a> {
         })
     }
 
-    /// Appends a writer's batches to partitions that have the same leader.
+    /// Appends a writer's batches to partitions that have the same leader. Those of one partition must be neighbours.
     pub(crate) async fn append_batches(
         self,
         leader: Option<&LeaderHint>,
@@ -148,14 +148,19 @@ impl<'a> LeaderCalls<'a> {
         memory: &Arc<BytesPermit>,
     ) -> Outcomes {
         let (partitions, deadline) = (self.broker.partitions(), produce_deadline(0));
-        let submit = |(index, batch): &(PartitionIndex, Bytes)| {
+        let submit = |(position, (index, batch)): (usize, &(PartitionIndex, Bytes))| {
             let mut location = partitions.locate_here(topic, *index);
             location.is_from_node = self.origin != Origin::Client && topic.name == DELAYED_TOPIC;
-            let data = ProduceData::OfWriter(batch.clone(), *condition, transaction.clone());
+            let data = ProduceData::OfWriter {
+                batch: batch.clone(),
+                condition: *condition,
+                within: transaction.clone(),
+                is_continuation: batches[..position].last().is_some_and(|(before, _)| before == index),
+            };
             committed(partitions.submit_held(location, data, Some(Arc::clone(memory)), deadline))
         };
         let bytes = batches.iter().map(|(_, batch)| batch.len()).sum();
-        let submitted: Vec<_> = sized(bytes, || batches.iter().map(submit).collect());
+        let submitted: Vec<_> = sized(bytes, || batches.iter().enumerate().map(submit).collect());
         join_all(submitted).await
     }
 }

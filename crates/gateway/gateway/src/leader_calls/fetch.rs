@@ -128,7 +128,7 @@ impl<'a> LeaderCalls<'a> {
         };
         Box::pin(async move {
             let Some(node) = leader else {
-                return Ok(fetch_here(self.broker, fetch, format)
+                return Ok(fetch_here(self.broker, fetch, format, self.reads_followers)
                     .await?
                     .into_iter()
                     .map(|read| read.result)
@@ -138,6 +138,17 @@ impl<'a> LeaderCalls<'a> {
             let place = Place::Partition(&first.topic.name, first.partition.0);
             self.while_leading(place, leader, Effect::Read, self.fetch_there(node, &fetch, format)).await
         })
+    }
+
+    /// Tells a leader that a member will wait for its records at a follower. Without that, they arrive up to 2 s later.
+    pub async fn announce_follower_reader(
+        self,
+        leader: &LeaderHint,
+        partitions: Vec<v1::FetchPartition>,
+    ) -> Result<(), BrokerError> {
+        let fetch = Some(v1::FetchRequest { partitions, ..Default::default() });
+        let request = FetchPageRequest { fetch, announces_follower_reader: true };
+        self.forwarding.read(leader, request, Within::work(READ_TIMEOUT)).await.map(drop)
     }
 
     async fn fetch_there(
@@ -183,7 +194,13 @@ impl<'a> LeaderCalls<'a> {
             let wait = Duration::from_millis(u64::from(request.max_wait_ms).min(limits::FETCH_WAIT_MS_MAX));
             let within = Within { work: READ_TIMEOUT, wait };
             let response = if as_page {
-                self.forwarding.read(leader, FetchPageRequest { fetch: Some(request.clone()) }, within).await?
+                self.forwarding
+                    .read(
+                        leader,
+                        FetchPageRequest { fetch: Some(request.clone()), announces_follower_reader: false },
+                        within,
+                    )
+                    .await?
             } else {
                 let results = self.forwarding.read(leader, request.clone(), within).await?.results;
                 FetchPageResponse { results, records: Vec::new() }
@@ -229,17 +246,19 @@ fn request(fetch: &Fetch, format: FetchFormat) -> v1::FetchRequest {
     }
 }
 
-/// Reads partitions that this node leads.
+/// Reads partitions that this node leads, or with `reads_followers` also those that it follows.
 pub(crate) async fn fetch_here(
     broker: &Broker,
     mut fetch: Fetch,
     format: FetchFormat,
+    reads_followers: bool,
 ) -> Result<Vec<LocalFetch>, BrokerError> {
     let api_format = format.in_api();
     let max_bytes = api_format.limit(fetch.max_bytes);
     fetch.max_bytes = max_bytes;
     let asked = fetch.partitions.clone();
-    let outcomes = broker.partitions().fetch(fetch).await?;
+    let near = reads_followers.then(|| broker.cluster().node());
+    let outcomes = broker.partitions().fetch_near(fetch, near.as_slice()).await?;
     let (mut stored_bytes, mut converts) = (0, false);
     for fetched in outcomes.iter().filter_map(|outcome| outcome.result.as_ref().ok()) {
         stored_bytes += fetched.size_bytes();

@@ -176,9 +176,14 @@ impl<'a> Member<'a> {
 
     /// Keeps renewing the lease until something changes.
     pub(super) async fn watch(&self) -> Interruption {
+        // A heartbeat ends the member's waiting one, so those of several parts would wake each other for ever.
+        let (pause, max_wait_ms) = match self.token.part {
+            Some(part) if !part.is_first => (Duration::from_millis((self.token.lease_ms / 2).into()), 0),
+            _ => (WATCH_PAUSE, WATCH_WAIT_MS),
+        };
         loop {
-            sleep(WATCH_PAUSE).await;
-            let request = v1::HeartbeatRequest { max_wait_ms: WATCH_WAIT_MS, ..Default::default() };
+            sleep(pause).await;
+            let request = v1::HeartbeatRequest { max_wait_ms, ..Default::default() };
             if let Err(interruption) = self.heartbeat(request).await {
                 return interruption;
             }

@@ -4,21 +4,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use highwater_broker::{BrokerError, StartAt};
+use highwater_broker::{BrokerError, FoundOffset, StartAt};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Gather as _, Offset};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::member::Member;
 use super::token::{Owned, Token};
-use crate::read::{OnLoss, Page, PageOptions, PageReader, Position, Reliance, may_pass};
+use crate::read::{OnLoss, Page, PageOptions, PageReader, Position, Reliance, Topic, may_pass};
 use crate::start_offset::{StartOffset, place};
 use highwater_gateway::convert;
+
+/// A healthy leader has both ends of its logs in memory.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The partitions of a member during one `Poll`.
 pub(super) struct OwnedPartitions<'a> {
     /// The token for the response.
     pub(super) next: Token,
+    /// Whether this node's followers serve the partitions that they can.
+    pub(super) reads_followers: bool,
     member: &'a Member<'a>,
     /// The subscribed topics, sorted. The partitions of others are about to be revoked, and are not read.
     topics: &'a [String],
@@ -35,7 +40,7 @@ impl<'a> OwnedPartitions<'a> {
             let name = convert::topic_id(&topic.id).ok().and_then(|id| member.session.cluster().topic_name(id));
             topic.name = name.filter(|name| topics.contains(name)).unwrap_or_default();
         }
-        Self { next, member, topics, start }
+        Self { next, reads_followers: false, member, topics, start }
     }
 
     /// Keeps trying partitions that fail for the moment, as long as the call may wait and no other has records.
@@ -48,7 +53,7 @@ impl<'a> OwnedPartitions<'a> {
         let session = self.member.session;
         let mut reader = PageReader::new(session.clone(), self.next.topics.clone(), self.next.record_bytes);
         (reader.is_encoded, reader.bytes_wanted) = (true, bytes_wanted);
-        reader.on_loss = OnLoss::FailPartition;
+        (reader.on_loss, reader.reads_followers) = (OnLoss::FailPartition, self.reads_followers);
         let mut backoff = session.leader_calls().backoff();
         loop {
             let errors = self.find_positions().await?;
@@ -142,19 +147,21 @@ impl<'a> OwnedPartitions<'a> {
 
     /// Finds the offset in each log that is nearest to a wanted one, or to the start if there is none.
     async fn look_up(&self, wanted: BTreeMap<usize, Option<Offset>>, errors: &mut Vec<BrokerError>) -> Starts {
-        let mut by_topic: BTreeMap<usize, (Vec<usize>, Vec<u32>)> = BTreeMap::new();
+        let mut by_leader: BTreeMap<_, (Vec<usize>, Vec<u32>)> = BTreeMap::new();
         for index in wanted.keys().copied() {
             let Owned { topic, partition, .. } = self.next.owned[index];
-            let (indexes, partitions) = by_topic.entry(topic as usize).or_default();
+            let leader = self.member.session.leader_to_read(&self.next.topics[topic as usize], partition);
+            let (indexes, partitions) =
+                by_leader.entry((topic as usize, leader.map(|hint| hint.node))).or_default();
             indexes.push(index);
             partitions.push(partition);
         }
         let mut calls = Vec::new();
-        for (topic, (_, partitions)) in &by_topic {
-            calls.push(self.member.session.look_up_bounds(&self.next.topics[*topic], partitions, self.start));
+        for ((topic, _), (_, partitions)) in &by_leader {
+            calls.push(self.look_up_at_leader(&self.next.topics[*topic], partitions));
         }
         let (answers, mut starts) = (join_all(calls).await, Starts::new());
-        let indexes = by_topic.values().flat_map(|(indexes, _)| indexes);
+        let indexes = by_leader.values().flat_map(|(indexes, _)| indexes);
         for (index, bounds) in indexes.zip(answers.into_iter().flatten()) {
             match bounds.and_then(|bounds| place(wanted[index], self.start, &bounds)) {
                 Ok(start) => {
@@ -164,6 +171,26 @@ impl<'a> OwnedPartitions<'a> {
             }
         }
         starts
+    }
+
+    /// Gives up a silent leader if it would hold up other partitions. A search for a time can take long at any leader.
+    async fn look_up_at_leader(
+        &self,
+        topic: &Topic,
+        partitions: &[u32],
+    ) -> Vec<Result<Vec<FoundOffset>, BrokerError>> {
+        let session = self.member.session;
+        let call = session.look_up_bounds(topic, partitions, self.start);
+        if partitions.len() == self.next.owned.len() || matches!(self.start, StartAt::Time(_)) {
+            return call.await;
+        }
+        timeout(LOOKUP_TIMEOUT, call).await.unwrap_or_else(|_| {
+            let error = BrokerError::new(ErrorCode::Unavailable, "the leader did not find the start in time");
+            partitions
+                .iter()
+                .map(|partition| Err(session.read_error(topic, *partition, error.clone())))
+                .collect()
+        })
     }
 
     /// Moves the positions that the page found outside their logs to the nearest end, and those among lost records to

@@ -15,6 +15,7 @@ use highwater_types::limits::PARTITIONS_PER_REQUEST_MAX;
 use prost::Message;
 
 use super::pace::Pace;
+use super::parts::Part;
 use crate::read::Topic;
 
 const VERSION: u32 = 1;
@@ -68,6 +69,9 @@ pub(super) struct Token {
     /// The id that the same process had before its lease expired. Empty for its first member.
     #[prost(string, tag = 14)]
     pub(super) predecessor: String,
+    /// Set if `owned` has only some of the member's partitions.
+    #[prost(message, optional, tag = 15)]
+    pub(super) part: Option<Part>,
 }
 
 /// A partition of the member. Invariant: `committed ≤ page_start ≤ page_end`.
@@ -78,7 +82,7 @@ pub(super) struct Owned {
     pub(super) topic: u32,
     #[prost(uint32, tag = 2)]
     pub(super) partition: u32,
-    /// The group's offset, as last seen. `None` behind a page that may not be committed.
+    /// The group's offset, as last seen. `None` if the member has read on since, and has perhaps committed.
     #[prost(int64, optional, tag = 3)]
     pub(super) committed: Option<i64>,
     /// There is no record to read from `committed` up to here, exclusive.
@@ -145,7 +149,8 @@ impl Token {
     pub(super) fn response_bytes_max(&self) -> usize {
         let offsets = |owned: &Owned| Owned { topic: 0, partition: 0, ..*owned }.encoded_len();
         let without_offsets = self.encoded_len() - self.owned.iter().map(offsets).sum::<usize>();
-        (without_offsets + self.owned.len() * OFFSETS_BYTES).div_ceil(3) * 4 + NUMBERS_BYTES
+        let part = self.part.map_or(0, |_| Part::BYTES_MAX);
+        (without_offsets + part + self.owned.len() * OFFSETS_BYTES).div_ceil(3) * 4 + NUMBERS_BYTES
     }
 
     /// The coordinator has logged the lease, and records that were polled for a transaction must never be committed

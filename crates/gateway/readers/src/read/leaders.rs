@@ -78,12 +78,12 @@ impl ReadSession {
     }
 
     /// Returns `None` for this node, and if no leader is known.
-    pub(super) fn leader_to_read(&self, topic: &Topic, partition: u32) -> Option<LeaderHint> {
+    pub(crate) fn leader_to_read(&self, topic: &Topic, partition: u32) -> Option<LeaderHint> {
         self.leader_calls().partition_leader(&topic.name, partition)
     }
 
     /// Names the partition in an error. If only its leader does not know it, one of the two nodes will catch up.
-    pub(super) fn read_error(&self, topic: &Topic, partition: u32, mut error: BrokerError) -> BrokerError {
+    pub(crate) fn read_error(&self, topic: &Topic, partition: u32, mut error: BrokerError) -> BrokerError {
         if matches!(error.code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
             && let Ok(known) = self.broker.cluster().partitions_of(&topic.name)
             && convert::topic_id(&topic.id) == Ok(known.topic)

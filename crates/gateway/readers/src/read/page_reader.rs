@@ -8,15 +8,16 @@
 //! Invariant: a position passes a record only if that record is in the returned page, or does not match.
 //!
 //! Invariant: a partition is at its end only if a leader with an exact high watermark has said so during the page.
+//! Only a reader of followers does without that, and nobody asks whether it is at the end.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all, select_all};
 use highwater_access::Transfer;
-use highwater_broker::{BrokerError, LeaderHint, OutboundBytes, PartitionRef, TopicRef};
+use highwater_broker::{BrokerError, FollowerRead, LeaderHint, OutboundBytes, PartitionRef, TopicRef};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, PartitionIndex};
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::lost_records::{Reliance, epoch_or_0};
@@ -41,6 +42,9 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 const DOUBLINGS_MAX: u32 = 5;
 /// Keeps a leader that ends its long polls early from causing a busy loop.
 const EMPTY_ANSWER_PAUSE: Duration = Duration::from_millis(20);
+/// How often a page looks whether a follower has caught up with its reader, and how many times. Reading from the leader at
+/// once would keep the reader ahead of that follower for good.
+const CATCH_UP_CHECKS: (Duration, u32) = (Duration::from_millis(5), 40);
 
 /// Reads partitions of any topics, with the rights and the quota of a session.
 pub(crate) struct PageReader {
@@ -55,6 +59,8 @@ pub(crate) struct PageReader {
     /// The size at which pages end, if it is below the client's limit. A larger record gets a page of its own.
     pub(crate) bytes_wanted: Option<usize>,
     pub(crate) on_loss: OnLoss,
+    /// Whether this node's followers serve the partitions that they can.
+    pub(crate) reads_followers: bool,
     /// Number of pages in a row with nothing but errors.
     failed_pages: u32,
 }
@@ -154,6 +160,7 @@ impl PageReader {
             is_encoded: false,
             bytes_wanted: None,
             on_loss: OnLoss::Ignore,
+            reads_followers: false,
             failed_pages: 0,
         }
     }
@@ -170,6 +177,7 @@ impl PageReader {
             *at =
                 Position { leader_epoch: at.leader_epoch, ..Position::new(at.topic, at.partition, at.offset) };
         }
+        self.let_followers_catch_up().await;
         let (mut meter, budget) = (self.session.meter(Transfer::Consume), self.session.outbound().clone());
         let mut draft = Draft::new(options, wait);
         draft.page.bytes_wanted = self.bytes_wanted;
@@ -251,7 +259,28 @@ impl PageReader {
     }
 
     fn leader_of(&self, at: &Position) -> Option<LeaderHint> {
-        self.session.leader_to_read(&self.topics[at.topic], at.partition)
+        let leader = self.session.leader_to_read(&self.topics[at.topic], at.partition);
+        leader.filter(|_| self.follower_read(at) != FollowerRead::Possible)
+    }
+
+    fn follower_read(&self, at: &Position) -> FollowerRead {
+        match self.reads_followers.then(|| self.topics[at.topic].partition(at.partition)) {
+            Some(Ok(partition)) => {
+                let epoch = LeaderEpoch(at.leader_epoch.try_into().unwrap_or(i32::MAX));
+                self.session.broker.partitions().follower_read(&partition, Offset(at.offset), epoch)
+            }
+            _ => FollowerRead::Impossible,
+        }
+    }
+
+    async fn let_followers_catch_up(&self) {
+        let (interval, checks) = CATCH_UP_CHECKS;
+        for _ in 0..checks {
+            if !self.positions.iter().any(|at| self.follower_read(at) == FollowerRead::Behind) {
+                return;
+            }
+            sleep(interval).await;
+        }
     }
 
     fn has_several_leaders(&self) -> bool {
@@ -288,7 +317,8 @@ impl PageReader {
         let format = if self.is_encoded { FetchFormat::Page } else { FetchFormat::Records };
         Box::pin(async move {
             let call = async {
-                session.leader_calls().fetch_from(leader.as_ref(), wanted?, wait, bytes, format).await
+                let calls = session.leader_calls().reading_followers(self.reads_followers);
+                calls.fetch_from(leader.as_ref(), wanted?, wait, bytes, format).await
             };
             let fetched = match limit {
                 Some(limit) => timeout(limit, call).await.unwrap_or_else(|_| {
@@ -358,7 +388,7 @@ impl PageReader {
         for (index, result) in answer.results {
             let at = &mut self.positions[index];
             let (topic, before) = (&self.topics[at.topic], at.offset);
-            let knows_end = result.as_ref().is_ok_and(|data| data.is_end_exact);
+            let knows_end = result.as_ref().is_ok_and(|data| data.is_end_exact || self.reads_followers);
             match result {
                 Ok(data) => {
                     records += data.records.len();

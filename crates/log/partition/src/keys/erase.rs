@@ -61,7 +61,7 @@ impl Partition {
         let checked = CheckedBatch { batch: batch.clone(), key_hashes };
         let append =
             NewAppend::of_batch(&self.inner, checked, FirstSequence::OfWriter, None, &self.config(), deadline)?;
-        let sent = WriterBatch { batch, condition: None, deadline };
+        let sent = WriterBatch { batch, condition: None, is_continuation: false, deadline };
         let appended = match since {
             Some(since) => self.append_if_unchanged(append, &sent, since).await,
             None => append.wait_and_queue().await?.outcome().await,

@@ -39,8 +39,11 @@ pub enum FirstSequence {
     /// producer. The caller must know that the producer will not retry an earlier batch.
     Any,
     /// Any sequence, also in a new epoch, and each later one may follow it. A writer with a token has one counter for all
-    /// partitions. It has one request at a time, so a gap hides no batch. A queue's writer has one batch in each epoch.
+    /// partitions. A partition has one request of it at a time, so a gap hides no batch.
+    /// A queue's writer has one batch in each epoch.
     OfWriter,
+    /// None. The batch is a later part of a writer's request, and must directly follow the part before it.
+    NotFirst,
 }
 
 impl Sequenced {
@@ -62,7 +65,8 @@ impl Sequenced {
     pub(super) fn follow(&self, position: Option<Position>, first: FirstSequence) -> Result<(), SequenceError> {
         let Some(position) = position else {
             let starts_anywhere = matches!(first, FirstSequence::Any | FirstSequence::OfWriter);
-            if self.first == Sequence(0) || starts_anywhere || mutant!(FirstSequenceUnchecked) {
+            let starts_at_zero = self.first == Sequence(0) && first != FirstSequence::NotFirst;
+            if starts_at_zero || starts_anywhere || mutant!(FirstSequenceUnchecked) {
                 return Ok(());
             }
             if first == FirstSequence::OfTransaction {

@@ -219,6 +219,7 @@ async fn a_writers_retry_is_told_from_a_reused_token_although_the_codec_differs(
     let _alone = ONE_AT_A_TIME.lock().await;
     let scenario = Scenario::new(&[("compression.type", "zstd")]);
     let of_writer = |value: &[u8]| WriterBatch {
+        is_continuation: false,
         batch: filled(idempotent(Compression::None), value),
         condition: None,
         deadline: in_a_minute(),

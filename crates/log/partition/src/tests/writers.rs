@@ -7,8 +7,12 @@ use crate::producer_state::ProducerState;
 use crate::{Condition, PendingAppend, WriterBatch};
 
 async fn queue(scenario: &Scenario, batch: Batch, expected: Option<i64>) -> PendingAppend {
-    let sent =
-        WriterBatch { batch, condition: expected.map(Offset).map(Condition::EndsAt), deadline: in_a_minute() };
+    let sent = WriterBatch {
+        batch,
+        condition: expected.map(Offset).map(Condition::EndsAt),
+        is_continuation: false,
+        deadline: in_a_minute(),
+    };
     scenario.partition.new_append_of_writer(&sent, None).unwrap().wait_and_queue().await.unwrap()
 }
 
@@ -103,4 +107,22 @@ async fn small_writes_are_never_merged_beyond_the_limit_of_a_batch() {
             assert_eq!(offset_of(append).await, Ok(offset), "with values of {bytes} bytes");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_batch_of_a_request_is_appended_only_directly_after_the_one_before_it() {
+    let scenario = Scenario::new(&[]);
+    let continue_at = async |sequence| {
+        let batch = sequenced(1, 0, sequence, 2);
+        let sent = WriterBatch { batch, condition: None, is_continuation: true, deadline: in_a_minute() };
+        scenario.partition.new_append_of_writer(&sent, None).unwrap().wait_and_queue().await.unwrap()
+    };
+    for sequence in [0, 12] {
+        assert_eq!(offset_of(continue_at(sequence).await).await, Err(ErrorCode::UnknownProducerId));
+    }
+    let first = queue(&scenario, sequenced(1, 0, 10, 2), None).await;
+    let (third, second) = (continue_at(14).await, continue_at(12).await);
+    assert_eq!(offset_of(first).await, Ok(0));
+    assert_eq!(offset_of(third).await, Err(ErrorCode::OutOfOrderSequence));
+    assert_eq!(offset_of(second).await, Ok(2));
 }

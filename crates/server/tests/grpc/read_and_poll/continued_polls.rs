@@ -24,13 +24,13 @@ async fn pages_that_were_read_ahead_come_again_until_a_commit_covers_them() {
         assert_eq!(member.next().await, [(0, 0), (0, 1)]);
         for expected in [[(0, 2), (0, 3)], [(0, 4), (0, 5)]] {
             let page = read_ahead(&mut member).await;
-            assert!(page.is_continued && page.has_more);
+            assert!(page.is_continued);
             assert_eq!(places(&page.records), expected);
         }
     }
     member.commit(v1::CommitRequest::default()).await.unwrap();
     let last = member.poll().await.unwrap();
-    assert_eq!((places(&last.records), last.has_more), (vec![(0, 6)], false));
+    assert_eq!(places(&last.records), [(0, 6)]);
 }
 
 #[tokio::test(start_paused = true)]

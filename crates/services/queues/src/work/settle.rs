@@ -44,6 +44,7 @@ impl QueueSession {
             let (leases, delay) = (queue.leases_of(&receipts)?, return_delay::requested(delay_ms));
             let ended = match v1::Outcome::try_from(outcome) {
                 Ok(v1::Outcome::Requeue) => queue.end(&leases, Outcome::Returned { delay }).await?,
+                Ok(v1::Outcome::Release) => queue.end(&leases, Outcome::Unseen).await?,
                 Ok(v1::Outcome::Reject) => {
                     let messages = leases.iter().map(|(offset, _)| (queue.topic.id, *offset)).collect();
                     let rejection = self.engine.0.rejections.begin(messages).await;

@@ -65,6 +65,8 @@ impl QueueSession {
             let queue = WorkQueue::find(self.named(client_id, client), &request.queue).await?;
             let wait_ms = at_most("wait_ms", request.wait_ms.unwrap_or(WAIT_MS_DEFAULT), WAIT_MS_MAX)?;
             let messages_max = at_most("max_messages", request.max_messages.max(1), MESSAGES_MAX)?;
+            let extra_max =
+                queue.extra_messages_max().min(request.extra_messages).min(MESSAGES_MAX - messages_max);
             let lease = lease_time(request.lease_ms)?;
             let bytes_max = match request.max_message_bytes {
                 0 => RESPONSE_BYTES,
@@ -80,6 +82,7 @@ impl QueueSession {
                 queue,
                 worker,
                 messages_max,
+                extra_max,
                 bytes_max,
                 lease,
                 wait_until,
@@ -96,11 +99,22 @@ impl QueueSession {
     }
 }
 
+impl WorkQueue {
+    /// Messages that wait at a worker would be ahead of later ones with a higher priority. Its crash costs each a return.
+    fn extra_messages_max(&self) -> u32 {
+        let options = &self.grant.queue().properties.options;
+        let may_wait = options.priority_max.is_none() && options.delivery_limit.is_none_or(|limit| limit > 1);
+        if may_wait && self.queues.broker.cluster().all_nodes_pipeline_calls() { MESSAGES_MAX } else { 0 }
+    }
+}
+
 /// One call.
 struct Take {
     queue: WorkQueue,
     worker: MemberId,
     messages_max: u32,
+    /// Further messages, which will wait at the worker.
+    extra_max: u32,
     bytes_max: usize,
     lease: Duration,
     wait_until: Instant,
@@ -217,7 +231,7 @@ impl Take {
         let request = ShareJoin {
             group: group.clone(),
             consumer: self.worker.clone(),
-            capacity: self.messages_max,
+            capacity: self.messages_max + self.extra_max,
             priority: 0,
             is_exclusive: false,
             takes_one: false,
@@ -242,7 +256,13 @@ impl Take {
 
     async fn wait(&self) -> Result<Vec<ShareDelivery>, BrokerError> {
         let (group, consumer) = (self.queue.group.clone(), self.worker.clone());
-        let request = ShareTake { group, consumer, capacity: self.messages_max, is_paused: false, received: 0 };
+        let request = ShareTake {
+            group,
+            consumer,
+            capacity: self.messages_max + self.extra_max,
+            is_paused: false,
+            received: 0,
+        };
         let mut deliveries = Vec::new();
         while deliveries.is_empty() && Instant::now() < self.wait_until {
             // Another node counts whole milliseconds, and would not wait for a fraction of one.
@@ -264,7 +284,9 @@ impl Take {
     ) -> Result<(), BrokerError> {
         let broker = &self.queue.queues.broker;
         let queue = broker.queues().refreshed(self.queue.grant.queue());
-        for &delivery in &assigned.deliveries {
+        // A message that crashes its worker would otherwise take the same innocent ones along each time.
+        let fresh = assigned.deliveries.iter().take_while(|delivery| delivery.returns == 0).count();
+        for &delivery in assigned.deliveries.iter().take(fresh.max(self.messages_max as usize)) {
             let record = match timeout_at(until, self.queue.ask_leader(log.read(delivery))).await {
                 Ok(read) => read?,
                 Err(_) if delivery == assigned.deliveries[0] => return Err(read_timed_out()),

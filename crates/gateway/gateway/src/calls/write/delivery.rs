@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -14,7 +15,22 @@ use super::is_unknown_topic;
 use crate::forward::{missing_result, split_by_leader};
 use crate::leader_calls::{BatchTerms, Effect, LeaderCalls, Place, after};
 
-pub(super) type PartitionBatch = (PartitionIndex, Bytes);
+/// A partition that fails holds up the others of a request that may be postponed for this long. Each postponement costs
+/// the client another request, and a transfer of leadership ends well before.
+const POSTPONE_AFTER: Duration = Duration::from_millis(500);
+
+/// The batches of one partition, with consecutive sequences. They travel in one message.
+pub(super) struct Run {
+    pub(super) partition: u32,
+    pub(super) batches: Vec<Bytes>,
+}
+
+/// What has become of the runs, by partition. One with an error lacks the offsets of its last batches.
+#[derive(Default)]
+pub(super) struct Delivered {
+    pub(super) base_offsets: BTreeMap<u32, Vec<Offset>>,
+    pub(super) errors: BTreeMap<u32, BrokerError>,
+}
 
 /// The batches that are sent again after a passing failure.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,6 +47,8 @@ pub(super) struct Delivery<'a> {
     pub(super) target: &'a WriteTarget,
     pub(super) terms: &'a BatchTerms,
     pub(super) retry: Retry,
+    /// Whether partitions that fail are left to the client soon.
+    pub(super) postpones: bool,
     pub(super) memory: &'a Arc<BytesPermit>,
 }
 
@@ -38,38 +56,32 @@ pub(super) struct Delivery<'a> {
 struct Part {
     /// `None` for this node.
     leader: Option<LeaderHint>,
-    batches: Vec<PartitionBatch>,
+    runs: Vec<Run>,
 }
 
 impl Delivery<'_> {
-    /// Returns the base offsets by partition, and an error unless all batches have one.
-    pub(super) async fn run(
-        self,
-        mut batches: Vec<PartitionBatch>,
-    ) -> (BTreeMap<u32, Offset>, Option<BrokerError>) {
-        let (mut offsets, mut errors) = (BTreeMap::new(), BTreeMap::<u32, BrokerError>::new());
-        let mut patience = self.calls.patience_until(Instant::now() + ELECTION_PATIENCE_LONG);
+    /// Adds the outcomes to `delivered`.
+    pub(super) async fn run(self, mut runs: Vec<Run>, delivered: &mut Delivered) {
+        let limit = if self.postpones { POSTPONE_AFTER } else { ELECTION_PATIENCE_LONG };
+        let mut patience = self.calls.patience_until(Instant::now() + limit);
         loop {
-            let parts = self.split(&std::mem::take(&mut batches));
-            let sent: Vec<_> = parts.into_iter().map(|part| self.send(part)).collect();
-            for (batch, outcome) in join_all(sent).await.into_iter().flatten() {
-                let (PartitionIndex(partition), _) = batch;
-                let earlier = errors.remove(&partition);
-                match outcome {
-                    Ok(offset) => _ = offsets.insert(partition, offset),
-                    Err(error) => {
-                        let is_new = self.target.is_new(partition) || self.is_unheard_of(&error);
-                        let error = self.judge(error, earlier);
-                        if self.retries(error.code, is_new) {
-                            batches.push(batch);
-                        }
-                        errors.insert(partition, error);
-                    }
+            let sent: Vec<_> =
+                self.split(std::mem::take(&mut runs)).into_iter().map(|part| self.send(part)).collect();
+            for (mut run, outcomes) in join_all(sent).await.into_iter().flatten() {
+                let earlier = delivered.errors.remove(&run.partition);
+                let (offsets, error) = stored_prefix(outcomes);
+                run.batches.drain(..offsets.len());
+                delivered.base_offsets.entry(run.partition).or_default().extend(offsets);
+                let Some(error) = error else { continue };
+                let is_new = self.target.is_new(run.partition) || self.is_unheard_of(&error);
+                let (error, partition) = (self.judge(error, earlier), run.partition);
+                if self.retries(error.code, is_new) {
+                    runs.push(run);
                 }
+                delivered.errors.insert(partition, error);
             }
-            if batches.is_empty() || !patience.pause().await {
-                // An unknown outcome matters most, because any other error would say that its records are not stored.
-                return (offsets, errors.into_values().min_by_key(|error| error.code != ErrorCode::Timeout));
+            if runs.is_empty() || !patience.pause().await {
+                return;
             }
         }
     }
@@ -97,33 +109,65 @@ impl Delivery<'_> {
         }
     }
 
-    fn split(&self, batches: &[PartitionBatch]) -> Vec<Part> {
-        let leaders = batches.iter().map(|(index, _)| self.calls.partition_leader(self.target.name(), index.0));
-        let mut parts = Vec::new();
-        for led in split_by_leader(leaders) {
+    fn split(&self, runs: Vec<Run>) -> Vec<Part> {
+        let leaders = runs.iter().map(|run| self.calls.partition_leader(self.target.name(), run.partition));
+        let (by_leader, mut parts) = (split_by_leader(leaders), Vec::new());
+        let mut runs: Vec<_> = runs.into_iter().map(Some).collect();
+        for led in by_leader {
             let (mut together, mut bytes) = (Vec::new(), 0);
-            for (partition, batch) in led.indexes.iter().map(|index| &batches[*index]) {
-                let fits = bytes + batch.len() <= BATCH_BYTES_MAX;
-                if !fits && !together.is_empty() {
-                    parts.push(Part { leader: led.leader.clone(), batches: std::mem::take(&mut together) });
+            for run in led.indexes.iter().filter_map(|index| runs[*index].take()) {
+                let run_bytes: usize = run.batches.iter().map(Bytes::len).sum();
+                if bytes + run_bytes > BATCH_BYTES_MAX && !together.is_empty() {
+                    parts.push(Part { leader: led.leader.clone(), runs: std::mem::take(&mut together) });
                     bytes = 0;
                 }
-                bytes += batch.len();
-                together.push((*partition, batch.clone()));
+                bytes += run_bytes;
+                together.push(run);
             }
-            parts.push(Part { leader: led.leader, batches: together });
+            parts.push(Part { leader: led.leader, runs: together });
         }
         parts
     }
 
-    async fn send(&self, part: Part) -> Vec<(PartitionBatch, Result<Offset, BrokerError>)> {
-        let (first, _) = &part.batches[0];
-        let effect = if self.retry == Retry::AlsoUnknown { Effect::Idempotent } else { Effect::Once };
-        let call = self.calls.append_batches(part.leader.as_ref(), self.terms, &part.batches, self.memory);
-        let place = Place::Partition(self.target.name(), first.0);
-        let outcomes = self.calls.while_leading(place, part.leader.as_ref(), effect, call).await;
-        let mut outcomes = outcomes.unwrap_or_else(|error| vec![Err(error); part.batches.len()]);
-        outcomes.resize_with(part.batches.len(), || Err(missing_result()));
-        part.batches.into_iter().zip(outcomes).collect()
+    async fn send(&self, Part { leader, runs }: Part) -> Vec<(Run, Vec<Result<Offset, BrokerError>>)> {
+        let mut batches = Vec::with_capacity(runs.len());
+        for run in &runs {
+            batches.extend(run.batches.iter().map(|batch| (PartitionIndex(run.partition), batch.clone())));
+        }
+        let effect = match self.retry {
+            // Like a read, the call is also given up if its leader is unreachable and has no successor.
+            Retry::AlsoUnknown if self.postpones => Effect::Read,
+            Retry::AlsoUnknown => Effect::Idempotent,
+            Retry::Never | Retry::Unwritten => Effect::Once,
+        };
+        let call = self.calls.append_batches(leader.as_ref(), self.terms, &batches, self.memory);
+        let place = Place::Partition(self.target.name(), runs[0].partition);
+        let outcomes = self.calls.while_leading(place, leader.as_ref(), effect, call).await;
+        let outcomes = outcomes.unwrap_or_else(|error| vec![Err(error); batches.len()]);
+        let mut outcomes = outcomes.into_iter().chain(std::iter::repeat_with(|| Err(missing_result())));
+        let with_outcomes = |run: Run| {
+            let own = outcomes.by_ref().take(run.batches.len()).collect();
+            (run, own)
+        };
+        runs.into_iter().map(with_outcomes).collect()
     }
+}
+
+/// Returns the offsets of a run's batches before the first that has failed, and the error of that one.
+fn stored_prefix(outcomes: Vec<Result<Offset, BrokerError>>) -> (Vec<Offset>, Option<BrokerError>) {
+    let mut offsets = Vec::new();
+    for outcome in outcomes {
+        match outcome {
+            Ok(offset) => offsets.push(offset),
+            // It may have overtaken the batch before it. If not, its retry gets the error again, as the first of its run.
+            Err(error)
+                if !offsets.is_empty()
+                    && matches!(error.code, ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducerId) =>
+            {
+                return (offsets, Some(BrokerError { code: ErrorCode::Unavailable, ..error }));
+            }
+            Err(error) => return (offsets, Some(error)),
+        }
+    }
+    (offsets, None)
 }

@@ -1,19 +1,19 @@
 //! Decides the partition of each record of a request, and builds the batches.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, Condition, PendingCheck, TopicRef, WriteTarget};
 use highwater_proto::v1;
 use highwater_records::{BatchBuilder, Header, RecordsError, partition_for_key};
-use highwater_types::limits::PRODUCER_WINDOW_BATCHES;
+use highwater_types::limits::{BATCH_BYTES_MAX, PRODUCER_WINDOW_BATCHES};
 use highwater_types::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
 use super::Resend;
 use super::append_batches::condition;
-use super::delivery::{Delivery, PartitionBatch, Retry};
+use super::delivery::{Delivered, Delivery, Retry, Run};
+use super::outcome::WriteOutcome;
 use super::partition_batches::PartitionBatches;
 use super::token::Token;
 use crate::calls::added_partitions::only_partition_of;
@@ -41,32 +41,21 @@ pub struct TopicWrite {
     /// `None` if each partition must store all of its records or none.
     split_bytes: Option<usize>,
     splits: usize,
+    may_postpone: bool,
+    skipped: BTreeSet<u32>,
     batches: BTreeMap<u32, PartitionBatches>,
     /// Of each record.
     partitions: Vec<u32>,
 }
 
-/// What has become of the records of a request.
-pub struct WriteOutcome {
-    /// The next token, which is empty if the request had none, or the reason why records lack an offset.
-    pub result: Result<String, BrokerError>,
-    partitions: Vec<u32>,
-    /// Of the batches that are written, by partition.
-    offsets: BTreeMap<u32, Vec<Range<i64>>>,
-}
-
 /// The batches of a request, and the checks that must pass before any of them is sent.
 struct Built {
-    rounds: Vec<Round>,
+    /// A partition allows gaps between runs, so it would accept a later one in place of one that has failed. A round has
+    /// at most one run for each partition, and is sent only after the round before it is written.
+    rounds: Vec<Vec<Run>>,
+    /// Of each batch, by partition.
+    record_counts: BTreeMap<u32, Vec<i32>>,
     checks: Vec<(u32, PendingCheck)>,
-}
-
-/// At most one batch for each partition. A partition allows gaps in the sequences, so it would accept a later batch in
-/// place of one that has failed. A round is therefore sent only after the one before it is written.
-#[derive(Default)]
-struct Round {
-    batches: Vec<PartitionBatch>,
-    record_counts: BTreeMap<u32, i32>,
 }
 
 impl TopicWrite {
@@ -84,6 +73,9 @@ impl TopicWrite {
         let split_bytes = token.filter(|_| may_split).and_then(|token| token.split_bytes);
         // If the topic's limit has fallen, the leader would refuse the token's size, also in a retry.
         let split_bytes = split_bytes.map(|bytes| bytes.min(target.split_bytes()));
+        let skipped: BTreeSet<u32> = request.skipped_partitions.into_iter().collect();
+        let drawn = partition_for_key(&seed.to_le_bytes(), hashed_partitions).0;
+        let unskipped = (drawn..hashed_partitions).chain(0..drawn).find(|index| !skipped.contains(index));
         let mut write = Self {
             now: session.broker.clock().latest(),
             has_client_time: false,
@@ -94,9 +86,11 @@ impl TopicWrite {
             condition,
             resend,
             hashed_partitions,
-            keyless_partition: partition_for_key(&seed.to_le_bytes(), hashed_partitions).0,
+            keyless_partition: unskipped.unwrap_or(drawn),
             split_bytes,
             splits: 0,
+            may_postpone: request.may_postpone,
+            skipped,
             batches: BTreeMap::new(),
             partitions: Vec::with_capacity(request.records.len()),
         };
@@ -120,6 +114,10 @@ impl TopicWrite {
             let message = format!("topic {topic} has no partition {partition}, only 0 to {}", count - 1);
             return Err(BrokerError::new(ErrorCode::UnknownTopicOrPartition, message).with_topic(topic));
         }
+        self.partitions.push(partition);
+        if self.skipped.contains(&partition) {
+            return Ok(());
+        }
         let headers: Vec<_> =
             record.headers.into_iter().map(|header| Header::new(header.key, header.value)).collect();
         self.has_client_time |= record.timestamp_ms.is_some();
@@ -141,7 +139,6 @@ impl TopicWrite {
             );
             return Err(BrokerError::new(ErrorCode::MessageTooLarge, message));
         }
-        self.partitions.push(partition);
         Ok(())
     }
 
@@ -157,7 +154,7 @@ impl TopicWrite {
             let next_token = self.next_token().await?;
             let has_several = self.builders().any(|builder| builder.record_count() > 1);
             let advise = |error| if has_several { advise_on_size(error) } else { error };
-            let Built { rounds, checks } = sized(bytes, || self.build()).map_err(advise)?;
+            let Built { rounds, record_counts, checks } = sized(bytes, || self.build(bytes)).map_err(advise)?;
             let memory =
                 Arc::new(self.session.broker.partitions().admit(bytes, convert::produce_deadline(0)).await?);
             for (partition, check) in checks {
@@ -175,22 +172,35 @@ impl TopicWrite {
                     self.transaction.take().unwrap_or_default().transactional_id,
                 ),
             };
-            let (mut offsets, mut result) = (BTreeMap::<u32, Vec<_>>::new(), Ok(next_token));
-            for Round { batches, record_counts } in rounds {
+            // With a single partition, there is no other that the writer could go on with.
+            let postpones = self.may_postpone && self.target.partition_count() > 1;
+            let mut delivered = Delivered::default();
+            for mut runs in rounds {
+                runs.retain(|run| !delivered.errors.contains_key(&run.partition));
                 let calls = self.session.leader_calls();
-                let delivery = Delivery { calls, target: &self.target, terms, retry, memory: &memory };
-                let (base_offsets, error) = delivery.run(batches).await;
-                for (partition, base) in base_offsets {
-                    let end = base.plus(record_counts[&partition].into());
-                    offsets.entry(partition).or_default().push(base.0..end.0);
-                }
-                if let Some(error) = error {
-                    result = Err(advise(self.blame_clocks(error)));
+                let delivery =
+                    Delivery { calls, target: &self.target, terms, retry, postpones, memory: &memory };
+                delivery.run(runs, &mut delivered).await;
+                if !postpones && !delivered.errors.is_empty() {
                     break;
                 }
             }
-            Ok(WriteOutcome { result, partitions: self.partitions, offsets })
+            let result = match self.failure(&delivered.errors, postpones) {
+                Some(error) => Err(advise(self.blame_clocks(error))),
+                None => Ok(next_token),
+            };
+            Ok(WriteOutcome::new(result, self.partitions, &record_counts, delivered))
         })
+    }
+
+    /// Returns the error with which the request fails, unless there is none or its partitions are postponed.
+    fn failure(&self, errors: &BTreeMap<u32, BrokerError>, postpones: bool) -> Option<BrokerError> {
+        // An unknown outcome matters most, because any other error would say that its records are not stored.
+        let worst = errors.values().min_by_key(|error| error.code != ErrorCode::Timeout)?;
+        let broker = &self.session.broker;
+        let is_for_other_node = broker.partitions().is_stopping() || broker.cluster().is_out_of_touch();
+        let is_lasting = errors.values().any(|error| !error.code.is_retriable());
+        (!postpones || is_lasting || is_for_other_node).then(|| worst.clone())
     }
 
     fn builders(&self) -> impl Iterator<Item = &BatchBuilder> {
@@ -208,7 +218,9 @@ impl TopicWrite {
 
     fn check_partitions(&self) -> Result<(), BrokerError> {
         match (self.batches.len(), self.condition) {
-            (0, _) => Err(BrokerError::invalid_request("the request holds no records")),
+            _ if self.partitions.is_empty() => {
+                Err(BrokerError::invalid_request("the request holds no records"))
+            }
             (2.., Some(_)) => Err(BrokerError::invalid_request(
                 "with expected_offset, all records must go to one partition: give them one key, or name the partition",
             )),
@@ -228,7 +240,7 @@ impl TopicWrite {
         Ok(Token { producer, sequence, partitions, split_bytes, ..token }.encode())
     }
 
-    fn build(&mut self) -> Result<Built, BrokerError> {
+    fn build(&mut self, bytes: usize) -> Result<Built, BrokerError> {
         let (id, epoch, sequence) = match (self.token, self.transaction.as_ref().map(convert::producer)) {
             (Some(token), Some(producer)) => (producer.id(), producer.epoch(), token.sequence),
             (Some(token), None) => (token.producer, ProducerEpoch(0), token.sequence),
@@ -236,11 +248,14 @@ impl TopicWrite {
         };
         // For a single batch, the leader's check comes early enough.
         let checks_first = self.resend == Resend::WholeRequest && self.builders().nth(1).is_some();
-        let (mut rounds, mut checks) = (Vec::<Round>::new(), Vec::new());
+        // A transaction's write can have more batches than a partition remembers of those that it has just stored.
+        let has_runs = self.transaction.is_none()
+            && bytes <= BATCH_BYTES_MAX
+            && self.session.broker.cluster().all_nodes_pipeline_calls();
+        let mut built = Built { rounds: Vec::new(), record_counts: BTreeMap::new(), checks: Vec::new() };
         for (partition, PartitionBatches { builders, .. }) in std::mem::take(&mut self.batches) {
-            rounds.resize_with(rounds.len().max(builders.len()), Round::default);
-            let mut sequence = sequence;
-            for (round, builder) in rounds.iter_mut().zip(builders) {
+            let (mut sequence, mut batches) = (sequence, Vec::new());
+            for builder in builders {
                 let mut builder = builder.transactional(self.transaction.is_some());
                 let batch = builder.build_smallest_as(id, epoch, sequence).map_err(no_batch)?;
                 if checks_first {
@@ -248,42 +263,27 @@ impl TopicWrite {
                     let partitions = self.session.broker.partitions();
                     let checked = partitions.check_write(&self.target, index, &batch, self.now, deadline);
                     let pending = checked.map_err(|error| self.unwritten(partition, error))?;
-                    checks.extend(pending.map(|check| (partition, check)));
+                    built.checks.extend(pending.map(|check| (partition, check)));
                 }
                 if self.token.is_some() {
                     sequence = sequence.plus(batch.record_count());
                 }
-                round.record_counts.insert(partition, batch.record_count());
-                round.batches.push((PartitionIndex(partition), batch.into_bytes()));
+                built.record_counts.entry(partition).or_default().push(batch.record_count());
+                batches.push(batch.into_bytes());
+            }
+            let runs = batches.chunks(if has_runs { batches.len() } else { 1 });
+            built.rounds.resize_with(built.rounds.len().max(runs.len()), Vec::new);
+            for (round, run) in built.rounds.iter_mut().zip(runs) {
+                round.push(Run { partition, batches: run.to_vec() });
             }
         }
-        Ok(Built { rounds, checks })
+        Ok(built)
     }
 
     fn unwritten(&self, partition: u32, error: BrokerError) -> BrokerError {
         BrokerError::new(error.code, format!("nothing was written: {error}"))
             .with_topic(self.target.name())
             .with_partition(PartitionIndex(partition))
-    }
-}
-
-impl WriteOutcome {
-    /// Returns the place of each record, in the order of the request.
-    pub fn records(&self) -> impl Iterator<Item = v1::WrittenRecord> {
-        let mut left: BTreeMap<_, _> = self
-            .offsets
-            .iter()
-            .map(|(partition, batches)| (*partition, batches.iter().cloned().flatten()))
-            .collect();
-        self.partitions.iter().map(move |&partition| {
-            let offset = left.get_mut(&partition).and_then(Iterator::next);
-            v1::WrittenRecord { partition, offset }
-        })
-    }
-
-    pub(super) fn into_response(self) -> Result<v1::WriteResponse, BrokerError> {
-        let offsets = self.records().filter_map(|record| record.offset).collect();
-        Ok(v1::WriteResponse { token: self.result?, partitions: self.partitions, offsets })
     }
 }
 

@@ -52,23 +52,22 @@ async fn copy(stub: &Stub<'_>, copies: &Mutex<Copies>, who: String) -> Result<()
     }
     let mut write = WriteRequest { topic: OUTPUT.to_owned(), transaction: started.next, ..Default::default() };
     let mut member = Member::new(stub, &who);
-    member.request.manual_commit = true;
-    let mut ahead = None;
+    (member.request.manual_commit, member.request.wants_parts) = (true, true);
+    let mut ahead: Vec<PollResponse> = Vec::new();
     loop {
         if write.token.is_empty() {
             write.token = writers::new_token(stub, &who, OUTPUT).await?;
         }
-        let records = match ahead.take() {
-            Some(PollResponse { records, token, .. }) => {
-                member.request.token = token;
-                records
-            }
-            None => member.poll().await?.0.records,
+        let PollResponse { records, token, parts, is_continued, .. } = match ahead.pop() {
+            Some(page) => page,
+            None => member.poll().await?.0,
         };
         if records.is_empty() {
             continue;
         }
-        let next_page = member.read_ahead().await?;
+        let parts =
+            if is_continued { vec![token.clone()] } else { parts.into_iter().map(|part| part.token).collect() };
+        let next_pages = member.read_ahead(parts).await?;
         write.records = records
             .iter()
             .map(|record| NewRecord { value: record.value.clone(), ..Default::default() })
@@ -77,7 +76,8 @@ async fn copy(stub: &Stub<'_>, copies: &Mutex<Copies>, who: String) -> Result<()
         let places = Place::of_written(&written);
         write.token = written.token;
         member.work().await;
-        let offsets = CommitRequest { transaction: write.transaction.clone(), ..member.commit_request() };
+        let offsets =
+            CommitRequest { token, transaction: write.transaction.clone(), ..member.commit_request() };
         let is_staged =
             !places.is_empty() && stub.try_call(&who, &offsets, &COMMIT_REFUSALS).await?.0.is_some();
         if member.crashes() {
@@ -99,7 +99,9 @@ async fn copy(stub: &Stub<'_>, copies: &Mutex<Copies>, who: String) -> Result<()
         stub.shared.trace.note(format_args!("{who}: the copies at {places:?} have ended with {end:?}"));
         if end.commit {
             note_copies(&mut copies.lock(), &who, &records, &places)?;
-            ahead = next_page;
+            ahead.splice(..0, next_pages);
+        } else {
+            ahead.clear();
         }
     }
 }

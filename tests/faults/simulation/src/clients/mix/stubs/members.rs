@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use highwater_checker::Violation;
 use highwater_client::v1::{CommitRequest, PollRequest, PollResponse};
 use highwater_types::ErrorCode;
@@ -170,14 +171,18 @@ impl<'a> Member<'a> {
         Ok((response, attempt))
     }
 
-    /// Returns the page after the current one, unless the member must first commit and poll.
-    pub(super) async fn read_ahead(&self) -> Result<Option<PollResponse>, Problem> {
-        let request = PollRequest { continues: true, wait_ms: Some(0), ..self.request.clone() };
+    /// Polls all parts at the same time. Returns no pages if the member must first commit and poll.
+    pub(super) async fn read_ahead(&self, parts: Vec<String>) -> Result<Vec<PollResponse>, Problem> {
         let who = &self.request.client_id;
-        let (response, attempt) = self.stub.call(who, &request).await?;
-        let places = Place::of_all(&response.records);
-        self.stub.shared.trace.note(format_args!("{who}: poll {attempt} read ahead {places:?}"));
-        Ok(response.is_continued.then_some(response))
+        let read = async |token| {
+            let request = PollRequest { token, continues: true, wait_ms: Some(0), ..self.request.clone() };
+            let (response, attempt) = self.stub.call(who, &request).await?;
+            let places = Place::of_all(&response.records);
+            self.stub.shared.trace.note(format_args!("{who}: poll {attempt} read ahead {places:?}"));
+            Ok::<_, Problem>(response)
+        };
+        let pages = try_join_all(parts.into_iter().map(read)).await?;
+        Ok(if pages.iter().all(|page| page.is_continued) { pages } else { Vec::new() })
     }
 
     pub(super) fn commit_request(&self) -> CommitRequest {

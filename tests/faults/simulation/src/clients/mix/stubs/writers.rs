@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use highwater_checker::{RecordId, Violation};
-use highwater_client::v1::{AddPartitionsRequest, InitWriterRequest, NewRecord, WriteRequest};
+use highwater_client::v1::{AddPartitionsRequest, InitWriterRequest, NewRecord, WriteRequest, WriteResponse};
 use highwater_records::partition_for_key;
 use highwater_types::{ErrorCode, Offset};
 use tokio::time::{sleep, timeout};
@@ -63,34 +63,78 @@ pub(super) async fn new_token(stub: &Stub<'_>, who: &str, topic: &str) -> Result
     Ok(stub.call(who, &InitWriterRequest { topic: topic.to_owned() }).await?.0.token)
 }
 
+/// A request with the ids of its records.
+#[derive(Clone)]
+struct Sent {
+    request: WriteRequest,
+    ids: Vec<RecordId>,
+}
+
+/// While it repeats postponed records, it goes on with the other partitions, as the packages do.
 async fn write(stub: &Stub<'_>, producer: u32) -> Result<Vec<Place>, Problem> {
-    let (who, mut written) = (format!("writer {producer}"), Vec::new());
+    let (who, mut written, mut drawn) = (format!("writer {producer}"), Vec::new(), 0);
     let mut request = WriteRequest { topic: INPUT.to_owned(), ..Default::default() };
+    let mut postponed: Option<Sent> = None;
     loop {
-        let is_last = !stub.shared.is_loading();
+        let is_last = !stub.shared.is_loading() && postponed.is_none();
         if request.token.is_empty() || stub.misbehaves(20) {
-            request.token = new_token(stub, &who, INPUT).await?;
+            let (begun, _) = stub.call(&who, &InitWriterRequest { topic: INPUT.to_owned() }).await?;
+            (request.token, request.may_split) = (begun.token, begun.can_split);
         }
-        let ids = draw_ids(stub, producer, written.len() as u64);
+        let ids = draw_ids(stub, producer, drawn);
+        drawn += ids.len() as u64;
         request.records = ids.iter().map(|id| draw_record(stub, *id)).collect();
-        let (response, attempt) = stub.call(&who, &request).await?;
-        let places = Place::of_written(&response);
-        let what = format!("{who}: write {attempt} from {} is at {places:?}", ids[0]);
-        if !is_partitioned(&request.records, &places) {
-            return Err(Problem(
-                Violation::Corrupted,
-                format!("{what}, which does not fit {:?}", request.records),
-            ));
-        }
-        stub.shared.trace.note(what);
-        acknowledge(stub, INPUT, &ids, &places);
-        written.extend(places);
+        request.may_postpone = (request.may_split && !is_last) || !request.skipped_partitions.is_empty();
+        let mut sent = Sent { request: request.clone(), ids };
+        let repeated = async {
+            let mut places = Vec::new();
+            while let Some(rest) = &mut postponed {
+                send(stub, &who, rest, &mut places).await?;
+                postponed.take_if(|rest| rest.ids.is_empty());
+            }
+            Ok(places)
+        };
+        let (response, mut places) = tokio::try_join!(send(stub, &who, &mut sent, &mut written), repeated)?;
+        written.append(&mut places);
         request.token = response.token;
+        request.skipped_partitions = response.postponed.iter().filter_map(|detail| detail.partition).collect();
+        postponed = Some(sent).filter(|rest| !rest.ids.is_empty());
         if is_last {
             return Ok(written);
         }
         stub.pause(10..700).await;
     }
+}
+
+/// Leaves only the postponed records in `sent`. The skipped ones are given up, so the log must never have them.
+async fn send(
+    stub: &Stub<'_>,
+    who: &str,
+    sent: &mut Sent,
+    written: &mut Vec<Place>,
+) -> Result<WriteResponse, Problem> {
+    let (response, attempt) = stub.call(who, &sent.request).await?;
+    let places = Place::of_written(&response);
+    let what =
+        format!("{who}: write {attempt} from {} is at {places:?}, {:?}", sent.ids[0], response.postponed);
+    if !is_partitioned(&sent.request.records, &places) {
+        return Err(Problem(
+            Violation::Corrupted,
+            format!("{what}, which does not fit {:?}", sent.request.records),
+        ));
+    }
+    stub.shared.trace.note(what);
+    let records = std::mem::take(&mut sent.request.records).into_iter().zip(std::mem::take(&mut sent.ids));
+    for ((record, id), place) in records.zip(places) {
+        if place.offset >= 0 {
+            acknowledge(stub, INPUT, &[id], &[place]);
+            written.push(place);
+        } else if response.postponed.iter().any(|detail| detail.partition == Some(place.partition)) {
+            sent.request.records.push(record);
+            sent.ids.push(id);
+        }
+    }
+    Ok(response)
 }
 
 /// Returns whether keys were hashed with one of the topic's sizes, and the records without a key stayed together.
