@@ -34,6 +34,12 @@ def all_clients(record_property: Callable[[str, object], None]) -> list[str]:
     return [client for client in CLIENTS if not missing_tool(client) and command_of(client)]
 
 
+@pytest.fixture
+def packages(all_clients: list[str]) -> list[str]:
+    """Like `all_clients`, for what the Rust client does in its own way."""
+    return [client for client in all_clients if client != "rust"]
+
+
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with Cluster(tmp_path_factory.mktemp("cluster"), 3, {"groups.initial_rebalance_delay": "0s"}) as running:

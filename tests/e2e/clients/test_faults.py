@@ -67,6 +67,34 @@ def test_nothing_is_lost_or_repeated_when_the_first_node_is_paused_and_each_is_k
             service.judge()
 
 
+def test_a_dead_partition_holds_up_only_its_own_records(tmp_path, packages, drive):
+    with Cluster(tmp_path, 3, SETTINGS) as cluster:
+        for client in packages:
+            cluster.run("topic create", client, "--partitions=6", "--replication-factor=1")
+        members = {client: drive(cluster, client, "consume", client, client, 300_000, 0) for client in packages}
+        senders = {client: drive(cluster, client, "send", client) for client in packages}
+        for client in packages:
+            senders[client].feed(before := numbered(KEYS, KEYS))
+            members[client].wait_for("processed", KEYS)
+        cluster.wait_until_healthy()
+        # The senders know only node 1, and the keys cover all partitions.
+        cluster.kill_node(3)
+        sent = before
+        for _ in range(3):
+            sent += (lines := numbered(ROUND, KEYS, first=len(sent)))
+            for client in packages:
+                senders[client].feed(lines)
+            for member in members.values():
+                wait_for(f"{member} gets a new record", lambda: set(member.lines("processed")) & set(lines[-KEYS:]))
+        assert all(len(member.lines("processed")) < len(sent) for member in members.values())
+        cluster.start_node(3)
+        for client in packages:
+            assert senders[client].finish().lines("flushed")
+            members[client].wait_for("processed", len(sent))
+            assert_once_and_in_order(cluster.records(client), sent)
+            assert_once_and_in_order(members[client].terminate().lines("processed"), sent)
+
+
 @pytest.mark.full
 def test_a_service_goes_on_soon_after_an_outage_of_80_seconds_and_stops_during_one(tmp_path, all_clients, drive):
     with Cluster(tmp_path, 3, SETTINGS) as cluster:

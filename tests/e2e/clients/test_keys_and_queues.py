@@ -66,3 +66,38 @@ def test_a_worker_keeps_a_slow_message_and_finishes_it_before_it_stops(cluster, 
     other = drive(cluster, client, "work", name, 3000, 0)
     assert slow.terminate().lines("worked") == [("slow",)]
     assert other.terminate().lines("worked") == []
+
+
+def test_concurrent_puts_are_stored_once_and_a_refused_message_fails_alone(cluster, packages, drive):
+    bodies = [str(number) for number in range(300)]
+    for client in packages:
+        cluster.run("queue create", queue := f"burst-{client}")
+        sender = drive(cluster, client, "burst", queue)
+        sender.feed(("-", body) for body in [*bodies[:150], "*17000000", *bodies[150:]])
+        assert sender.finish().lines("failed") == [("*17000000", "TooLarge")], client
+        assert cluster.json("queue describe", queue)["waiting"] == len(bodies), client
+
+
+def test_more_concurrent_puts_than_a_queue_holds_all_pass_through_it(cluster, packages, drive):
+    bodies = [(str(number),) for number in range(40)]
+    for client in packages:
+        cluster.run("queue create", queue := f"short-{client}", "--max-messages=10")
+        worker, sender = drive(cluster, client, "work", queue, 60_000, 0), drive(cluster, client, "burst", queue)
+        sender.feed(("-", *body) for body in bodies)
+        assert sorted(sender.finish().lines("put")) == sorted(bodies), client
+        worker.wait_for("worked", len(bodies))
+        assert sorted(worker.terminate().lines("worked")) == sorted(bodies), client
+
+
+def test_a_quick_worker_that_stops_gives_its_extra_messages_back(cluster, packages, drive):
+    bodies = [(str(number),) for number in range(1500)]
+    for client in packages:
+        cluster.run("queue create", queue := f"extra-{client}")
+        cluster.run("queue put", queue, input="".join(f"{body}\n" for body, in bodies))
+        # Its leases would outlast the test.
+        first = drive(cluster, client, "work", queue, 3_600_000, 2)
+        first.wait_for("worked", 100)
+        done = first.terminate().lines("worked")
+        second = drive(cluster, client, "work", queue, 3_600_000, 0)
+        second.wait_for("worked", len(bodies) - len(done))
+        assert sorted(done + second.terminate().lines("worked")) == sorted(bodies), client

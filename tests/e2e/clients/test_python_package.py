@@ -57,6 +57,21 @@ def test_a_cursor_continues_and_a_record_keeps_its_parts(node):
     """)
 
 
+def test_records_with_different_fields_in_one_page_keep_their_own(node):
+    run(node, python(), """
+        from itertools import islice, product
+        with highwater.connect() as log:
+            log.create_topic("mixed", partitions=2)
+            kinds, now = list(product([0, 1], [None, b"", b"key"], [None, b"", b"v" * 20_000], [[], [("a", b"b")]])), int(time.time()) * 1000
+            expected = [
+                highwater.Record("mixed", *log.write("mixed", value, key=key, headers=headers, partition=index, timestamp_ms=now), key, value, headers, now)
+                for index, key, value, headers in kinds
+            ]
+            for found in log.read("mixed"), islice(log.consume("mixed", group="mixed"), len(kinds)):
+                assert sorted(found, key=lambda record: (record.partition, record.offset)) == expected
+    """)
+
+
 def test_threads_that_send_keep_their_order_and_a_wrong_argument_fails_only_its_own_call(node):
     run(node, python(), """
         from concurrent.futures import ThreadPoolExecutor

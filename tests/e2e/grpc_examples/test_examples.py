@@ -70,7 +70,6 @@ def play(cluster: DevCluster, flows: list[Flow]) -> None:
     step("two members share the partitions", Flow.join, Flow.is_shared)
     step(f"a handler blocks for {BLOCK_SECONDS} s", lambda flow: flow.block(BLOCK_SECONDS), Flow.has_blocked)
     unblocked_at = time.monotonic() + BLOCK_SECONDS
-    # Clients with three addresses begin at node 1, and go on at node 2.
     for node, fault, repair in [(1, "pause", "resume"), (2, "kill", "start")]:
         for flow in flows:
             flow.burst()

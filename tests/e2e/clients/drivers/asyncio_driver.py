@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import highwater_client as highwater
 from highwater_client.aio import Client
-from lines import Handler, check, fail, say, value_of, words_of
+from lines import COMPRESS, RACK, Handler, check, fail, say, value_of, words_of
 
 
 async def lines() -> AsyncIterator[list[str]]:
@@ -100,6 +100,17 @@ async def put(log: Client, queue: str) -> None:
         say("put", value)
 
 
+async def burst(log: Client, queue: str) -> None:
+    async def put_one(value: str) -> None:
+        try:
+            await log.put(queue, value_of(value))
+            say("put", value)
+        except highwater.HighwaterError as error:
+            say("failed", value, type(error).__name__)
+
+    await asyncio.gather(*[put_one(value) async for _, value in lines()])
+
+
 async def work(log: Client, queue: str, lease_ms: str, work_ms: str) -> None:
     async def handle(message: highwater.Message) -> None:
         check(message)
@@ -110,7 +121,7 @@ async def work(log: Client, queue: str, lease_ms: str, work_ms: str) -> None:
 
 
 async def main(role: str, *arguments: str) -> None:
-    async with highwater.aio.connect() as log:
+    async with highwater.aio.connect(rack=RACK, compress=COMPRESS) as log:
         await globals()[role](log, *arguments)
 
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 import highwater_client as highwater
 from highwater_client import Client
-from lines import Handler, check, fail, say, value_of, words_of
+from lines import COMPRESS, RACK, Handler, check, fail, say, value_of, words_of
 
 LINES = map(str.split, sys.stdin)
 
@@ -92,6 +92,17 @@ def put(log: Client, queue: str) -> None:
         say("put", value)
 
 
+def burst(log: Client, queue: str) -> None:
+    def put_one(value: str) -> None:
+        try:
+            log.put(queue, value_of(value))
+            say("put", value)
+        except highwater.HighwaterError as error:
+            say("failed", value, type(error).__name__)
+
+    list(ThreadPoolExecutor(100).map(put_one, [value for _, value in LINES]))
+
+
 def work(log: Client, queue: str, lease_ms: str, work_ms: str) -> None:
     def handle(message: highwater.Message) -> None:
         check(message)
@@ -102,7 +113,7 @@ def work(log: Client, queue: str, lease_ms: str, work_ms: str) -> None:
 
 
 try:
-    with highwater.connect() as client:
+    with highwater.connect(rack=RACK, compress=COMPRESS) as client:
         globals()[sys.argv[1]](client, *sys.argv[2:])
 except (highwater.HighwaterError, Handler) as failure:
     fail(failure)

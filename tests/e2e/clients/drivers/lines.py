@@ -5,6 +5,8 @@ import sys
 
 import highwater_client as highwater
 
+RACK, COMPRESS = os.environ.get("DRIVER_RACK", ""), "DRIVER_COMPRESS" in os.environ
+
 
 class Handler(Exception):
     """The failure of a handler."""

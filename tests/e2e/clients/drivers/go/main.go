@@ -47,13 +47,14 @@ var kinds = []struct {
 
 var roles = map[string]func(ctx context.Context, log *highwater.Client, arguments []string) error{
 	"write": write, "send": send, "read": read, "consume": consume, "copy": copyPages,
-	"count": count, "watch": watch, "put": put, "work": work,
+	"count": count, "watch": watch, "put": put, "burst": burst, "work": work,
 }
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	log, err := highwater.Connect(ctx, highwater.Options{})
+	_, compress := os.LookupEnv("DRIVER_COMPRESS")
+	log, err := highwater.Connect(ctx, highwater.Options{Rack: os.Getenv("DRIVER_RACK"), Compress: compress})
 	if err == nil {
 		err = cmp.Or(roles[os.Args[1]](ctx, log, os.Args[2:]), log.Close())
 	}
@@ -188,6 +189,21 @@ func put(ctx context.Context, log *highwater.Client, arguments []string) error {
 			return err
 		}
 		fmt.Println("put", value)
+	}
+	return nil
+}
+
+func burst(ctx context.Context, log *highwater.Client, arguments []string) error {
+	var puts sync.WaitGroup
+	defer puts.Wait()
+	for key, value := range lines() {
+		puts.Go(func() {
+			if err := log.Put(ctx, arguments[0], highwater.NewMessage{Body: recordOf(key, value).Value}); err != nil {
+				fmt.Println("failed", value, kindOf(err))
+			} else {
+				fmt.Println("put", value)
+			}
+		})
 	}
 	return nil
 }

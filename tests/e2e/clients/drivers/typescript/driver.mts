@@ -115,6 +115,17 @@ const roles: Record<string, (...words: string[]) => Promise<void>> = {
         }
     },
 
+    async burst(queue) {
+        const putOne = ([, value]: string[]) =>
+            log.put(queue, valueOf(value)).then(
+                () => say("put", value),
+                (error) => say("failed", value, error.name),
+            );
+        const all = [];
+        for await (const line of lines()) all.push(line);
+        await Promise.all(all.map(putOne));
+    },
+
     async work(queue, leaseMs, workMs) {
         const handle = async ({ body, attempt }: highwater.Message) => {
             const value = body.toString();
@@ -130,7 +141,10 @@ const roles: Record<string, (...words: string[]) => Promise<void>> = {
 // It never calls `process.exit`, so each scenario also shows that a closed client lets the process end.
 try {
     const [role, ...words] = process.argv.slice(2);
-    await using client = await highwater.connect();
+    await using client = await highwater.connect({
+        rack: process.env.DRIVER_RACK,
+        compress: "DRIVER_COMPRESS" in process.env,
+    });
     log = client;
     await roles[role](...words);
 } catch (error) {
