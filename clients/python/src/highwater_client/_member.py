@@ -161,7 +161,8 @@ class Member:
         if source.part != _WHOLE_MEMBER:
             request.token, request.continues = source.token, True
             request.max_records = request.max_records or (BACKLOG_PAGE_RECORDS if self.takes_single_records else 0)
-        return Decoded(v1.PollResponse, await self._nodes.call_for_bytes(request, timeout=math.inf, node_id=source.node_id))
+        encoded = await self._nodes.call_for_bytes(request, timeout=math.inf, node_id=source.node_id)
+        return Decoded(v1.PollResponse, encoded, request.topics)
 
     async def _commit(self) -> None:
         """Commits all that is finished. Renews the lease unless a poll follows."""

@@ -9,7 +9,7 @@ A list tells which record each element belongs to only if all records have the f
 the headers, are taken from the usual messages.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import islice, repeat
 from typing import Any
@@ -48,8 +48,9 @@ _WITH_COLUMNS = _with_columns(v1.PollResponse, v1.ReadResponse)
 class Decoded[R: Response]:
     """A response. Its records become objects only when they are asked for."""
 
-    def __init__(self, kind: type[R], encoded: bytes) -> None:
-        self._kind, self._encoded = kind, encoded
+    def __init__(self, kind: type[R], encoded: bytes, topics: Sequence[str] = ()) -> None:
+        """`topics` are those of the request. If there is only one, its name need not be decoded for each record."""
+        self._kind, self._encoded, self._topics = kind, encoded, topics
         parsed = _WITH_COLUMNS[kind].FromString(encoded)
         self._columns = parsed.records
         # Has all fields but the records.
@@ -59,14 +60,17 @@ class Decoded[R: Response]:
     def records(self, start: int = 0) -> Iterator[Record]:
         headers = (headers_of(row.headers) for row in self._rows) if self._columns.headers else iter(list, None)
         fields = [
-            self._column("topic", ""), self._column("partition", 0), self._column("offset", 0),
+            self._topic_column(), self._column("partition", 0), self._column("offset", 0),
             self._column("key", None), self._column("value", None), headers, self._column("timestamp_ms", None),
         ]
         return map(Record, *(islice(each, start, None) if start else each for each in fields))
 
     def places(self, start: int, end: int) -> Iterator[tuple[str, int, int]]:
         """Returns the topic, the partition and the offset of some records."""
-        return islice(zip(self._column("topic", ""), self._column("partition", 0), self._column("offset", 0)), start, end)
+        return islice(zip(self._topic_column(), self._column("partition", 0), self._column("offset", 0)), start, end)
+
+    def _topic_column(self) -> Iterable[str]:
+        return repeat(self._topics[0], self.count) if len(self._topics) == 1 else self._column("topic", "")
 
     def _column(self, name: str, absent: str | int | None) -> Iterable[Any]:
         column: list[Any] = getattr(self._columns, name)

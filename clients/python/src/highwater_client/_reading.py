@@ -80,7 +80,7 @@ async def watch(nodes: Nodes, requests: list[v1.ReadRequest]) -> AsyncGenerator[
 async def _next_page(nodes: Nodes, request: v1.ReadRequest, timeout: float | None) -> tuple[list[Record], v1.ReadResponse]:
     """Moves the request's cursor."""
     request.max_message_bytes = MESSAGE_BYTES_MAX
-    page = Decoded(v1.ReadResponse, await nodes.call_for_bytes(request, timeout=timeout))
+    page = Decoded(v1.ReadResponse, await nodes.call_for_bytes(request, timeout=timeout), [request.topic])
     response = page.response
     for detail in response.errors:
         if not detail.retriable:

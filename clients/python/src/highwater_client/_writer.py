@@ -10,6 +10,8 @@ records are parked, and go to the front of the line once that task has ended.
 import asyncio
 from collections import deque
 from collections.abc import Coroutine, Iterable
+from itertools import groupby
+from operator import itemgetter
 from time import monotonic
 from typing import Any
 
@@ -28,7 +30,7 @@ _WAITING_BYTES_MAX = 32 << 20
 # What a waiting record takes besides its content.
 RECORD_BYTES = 200
 # Bounds the records of other threads that the event loop has not seen yet.
-_INBOX_BYTES_MAX = 2 << 20
+_INBOX_BYTES_MAX = 1_000_000
 # A loop that adds records pauses after about a millisecond.
 _PAUSE_AFTER_BYTES = 200_000
 # For how long a node may postpone the same records. After that, it may be the one that cannot reach their leader.
@@ -163,25 +165,35 @@ class Writer:
 
     def _empty_inbox(self) -> None:
         self._is_inbox_announced = False
-        take, append, topics, now = self._inbox.popleft, self._append, self._topics, monotonic()
-        for _ in range(len(self._inbox)):
-            name, record = take()
-            append((topic := topics[name]).waiting, record, None, now)
+        take, now = self._inbox.popleft, monotonic()
+        for name, offered in groupby([take() for _ in range(len(self._inbox))], itemgetter(0)):
+            topic, records = self._topics[name], list(map(itemgetter(1), offered))
+            size = sum(map(len, records)) + RECORD_BYTES * len(records)
+            if size <= self._batch_bytes_max:
+                self._make_room(topic.waiting, size, now).records += records
+            else:
+                for record in records:
+                    self._append(topic.waiting, record, None, now)
             if not topic.is_draining:
                 self._start_draining(topic)
 
     def _append(self, line: deque[_Batch], record: bytes, caller: Caller | None, began: float) -> int:
         """Returns the memory that the record takes."""
-        size, batch = len(record) + RECORD_BYTES, line[-1] if line else None
-        if batch is None or batch.bytes + size > self._batch_bytes_max or began - batch.began > BATCH_AGE_MAX * self._nodes.timeout:
-            line.append(batch := _Batch(began))
-            self._unfinished.add(batch)
+        batch = self._make_room(line, size := len(record) + RECORD_BYTES, began)
         if caller is not None:
             batch.callers[len(batch.records)] = caller
         batch.records.append(record)
+        return size
+
+    def _make_room(self, line: deque[_Batch], size: int, began: float) -> _Batch:
+        """Counts records of this size, and returns the batch that must get them."""
+        batch = line[-1] if line else None
+        if batch is None or batch.bytes + size > self._batch_bytes_max or began - batch.began > BATCH_AGE_MAX * self._nodes.timeout:
+            line.append(batch := _Batch(began))
+            self._unfinished.add(batch)
         batch.bytes += size
         self._bytes += size
-        return size
+        return batch
 
     def _part_of(self, whole: _Batch, places: Iterable[int]) -> _Batch:
         self._unfinished.add(part := _Batch(whole.began))
