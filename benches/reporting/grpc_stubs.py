@@ -89,12 +89,13 @@ def python_package(servers: Servers, rounds: int) -> Iterator[str]:
 
 
 def python_with_stubs() -> Path:
-    """Returns a Python with confluent-kafka, and the package and the stubs of this checkout."""
+    """Returns a Python with confluent-kafka, pika and aio-pika, and the package and the stubs of this checkout."""
     package, protos = BENCHES.parent / "clients/python", BENCHES.parent / "proto"
     requirements = package / "requirements-dev.txt"
-    folder = installed(f"benches/confluent-kafka-{CONFLUENT_KAFKA_VERSION}", [requirements], lambda folder: [
+    others = [f"confluent-kafka=={CONFLUENT_KAFKA_VERSION}", "pika==1.5.2", "aio-pika==10.2.11"]
+    folder = installed(f"benches/{'-'.join(others).replace('==', '-')}", [requirements], lambda folder: [
         [sys.executable, "-m", "venv", folder],
-        [folder / "bin/pip", "install", "--requirement", requirements, f"confluent-kafka=={CONFLUENT_KAFKA_VERSION}"],
+        [folder / "bin/pip", "install", "--requirement", requirements, *others],
     ])
     protoc = [folder / "bin/python", "-m", "grpc_tools.protoc", f"--proto_path={protos}", "--python_out=.", "--grpc_python_out=."]
     install([*protoc, *protos.glob("highwater/v1/*.proto")], next(folder.glob("lib/*/site-packages")))

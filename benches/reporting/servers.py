@@ -104,6 +104,19 @@ class Servers:
         cluster.start()
         return Cluster(cluster.pids(), cluster.ports, nodes=cluster)
 
+    def distant_highwater(self, nodes: int, delay_ms: int) -> Cluster:
+        """Starts nodes that are close to each other. Their addresses for clients have a delay each way."""
+        cluster = harness.Cluster(self._cluster_folder(None), nodes, binary=self.programs / "highwater")
+        self._clusters.append(cluster)
+        ports = {name: self.delayed(f"{cluster.folder.name}-{name}", cluster.ports[name], delay_ms) for name in ["grpc", "kafka"]}
+        voters = joined(f"{node}@127.0.0.1:{port}" for node, port in zip(cluster.nodes, ports["grpc"]))
+        for node in cluster.nodes:
+            advertised = {f"advertise.{name}": f"127.0.0.1:{own[node - 1]}" for name, own in ports.items()}
+            cluster.settings[node] |= {"cluster.first_voters": voters, **advertised}
+        cluster.start()
+        cluster.run("cluster set topic.undelete.ms=0")
+        return Cluster(cluster.pids(), ports, nodes=cluster)
+
     def kafka(self, nodes: int, zones: Zones | None = None) -> Cluster:
         ports, pids = free_ports(3 * nodes), []
         clients, controllers, peers = ports[:nodes], ports[nodes:2 * nodes], ports[2 * nodes:]

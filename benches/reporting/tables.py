@@ -29,7 +29,7 @@ from .memory_limit import memory_limit
 from .move import move
 from .node_replacement import node_replacement
 from .ordered_queues import ordered_queues
-from .packages import packages
+from .packages import package_queues, packages
 from .poll_backlog import poll_backlog
 from .round_trip import round_trip
 from .schemas import schemas
@@ -118,7 +118,7 @@ WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "ordered-queues": ordered_queues, "many-queues": many_queues, "growth": growth, "disturbances": disturbances,
     "idle-clients": idle_clients, "serial-stage": serial_stage, "large-cluster": large_cluster, "churn": churn,
     "keys": keys, "poll-backlog": poll_backlog, "move": move, "tls": tls, "failover": failover, "idle-partitions": idle_partitions,
-    "baseline": beside_baseline, "packages": packages,
+    "baseline": beside_baseline, "packages": packages, "package-queues": package_queues,
 }
 # These take as long as all others together.
 ONLY_BY_NAME = {"large-cluster", "churn"}

@@ -11,7 +11,7 @@ import (
 
 type packageClient struct{ log *highwater.Client }
 
-func connectWithPackage() client {
+func connectWithPackage() packageClient {
 	return packageClient{must(highwater.Connect(context.Background(), highwater.Options{Servers: *grpcServers}))}
 }
 

@@ -6,6 +6,7 @@ go 1.27.0
 replace highwater => ../../../clients/go
 
 require (
+	github.com/rabbitmq/amqp091-go v1.17.0
 	github.com/twmb/franz-go v1.22.6
 	highwater v0.7.0
 )

@@ -1,5 +1,5 @@
 // package-load writes keyed records while a group reads along, through the Go package or through franz-go. Both have
-// their default settings. It prints what the group has read as JSON.
+// their default settings. It prints what the group has read as JSON. With -messages, it loads a queue instead.
 package main
 
 import (
@@ -19,7 +19,10 @@ import (
 var (
 	grpcServers = flag.String("grpc", "", "addresses for the Go package")
 	brokers     = flag.String("kafka", "", "addresses for franz-go")
-	topic       = flag.String("topic", "", "an empty topic")
+	amqpServers = flag.String("amqp", "", "addresses for amqp091-go")
+	topic       = flag.String("topic", "", "an empty topic or queue")
+	messages    = flag.Int("messages", 0, "how many to put into the queue")
+	callers     = flag.Int("callers", 1, "goroutines that put them")
 	size        = flag.Int("size", 1024, "bytes of each value, at least 8")
 	rate        = flag.Int("rate", 0, "records/s; franz-go then does not linger. By default, as many as possible")
 	warmUp      = flag.Duration("warm-up", time.Second, "time that is not measured")
@@ -46,10 +49,21 @@ var origin = time.Now()
 
 func main() {
 	flag.Parse()
-	connect := connectWithPackage
-	if *brokers != "" {
-		connect = connectWithFranz
+	var figures map[string]float64
+	switch {
+	case *amqpServers != "":
+		figures = measureQueue(connectWithAMQP())
+	case *messages > 0:
+		figures = measureQueue(connectWithPackage())
+	case *brokers != "":
+		figures = measureTopic(connectWithFranz)
+	default:
+		figures = measureTopic(func() client { return connectWithPackage() })
 	}
+	fmt.Println(string(must(json.Marshal(figures))))
+}
+
+func measureTopic(connect func() client) map[string]float64 {
 	writer := connect()
 	var read tally
 	var reader sync.WaitGroup
@@ -73,7 +87,7 @@ func main() {
 	if slices.Sort(read.latencies); len(read.latencies) > 0 {
 		figures["p50_ms"] = read.latencies[len(read.latencies)/2].Seconds() * 1000
 	}
-	fmt.Println(string(must(json.Marshal(figures))))
+	return figures
 }
 
 // Far longer than the window of any codec, so that values do not compress.
