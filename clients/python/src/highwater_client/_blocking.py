@@ -11,7 +11,7 @@ from contextvars import Context
 from functools import wraps
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar, TypeVarTuple
 
-from . import aio, v1
+from . import aio
 from ._errors import Closed
 from ._member import BACKLOG_PAGE_RECORDS
 from ._records import Data, Headers, Message, Record, Start, new_record
