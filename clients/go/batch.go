@@ -23,6 +23,8 @@ type accepted struct {
 	at                  time.Time
 	// Nil for a record of Send.
 	caller *caller
+	// Whether the options end with a partition that the writer has chosen.
+	isPinned bool
 }
 
 func (r *accepted) size() int { return len(r.key) + len(r.value) + len(r.options) + recordBytes }
@@ -38,7 +40,8 @@ type batch struct {
 	queue *queue
 	spans []span
 	// By the places of their records.
-	callers map[int]*caller
+	callers  map[int]*caller
+	isPinned []bool
 	// The records, and those of them that have no outcome yet.
 	count, unsettled int
 	bytes            int
@@ -72,6 +75,7 @@ func (b *batch) add(record *accepted) {
 		}
 		b.callers[b.count] = record.caller
 	}
+	b.isPinned = append(b.isPinned, record.isPinned)
 	last.count++
 	b.count++
 	b.bytes += size
@@ -110,6 +114,23 @@ func singly(spans []span) (singles []span) {
 			singles = append(singles, span{whole.batch, place, 1, encoded, mem.SliceBuffer(encoded)})
 			rest = rest[length:]
 		}
+	}
+	return singles
+}
+
+// unpinned leaves the partitions that the writer has chosen to the node. It returns nil if there are none.
+func unpinned(spans []span) []span {
+	singles, hasChanged := singly(spans), false
+	for place := range singles {
+		if each := &singles[place]; each.batch.isPinned[each.first] {
+			_, fields, _, _ := consumeField(each.encoded)
+			fields = fields[:len(fields)-len(withPartition(nil, each.batch.queue.partition))]
+			each.encoded = appendRecord(nil, nil, nil, fields)
+			each.buffer, each.batch.isPinned[each.first], hasChanged = mem.SliceBuffer(each.encoded), false, true
+		}
+	}
+	if !hasChanged {
+		return nil
 	}
 	return singles
 }

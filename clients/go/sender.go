@@ -82,13 +82,22 @@ func (s *sender) store(sent request) string {
 		if sent.spans = s.settleStored(sent.spans, response); len(sent.spans) > 0 {
 			s.findRoute()
 			s.spawn(func() { s.repeatPostponed(sent, response.Postponed[0]) })
+			// If the topic has grown, another queue may have records for a postponed partition.
+			return ""
 		}
 		return response.Token
 	}
+	if errors.Is(err, ErrNotFound) && sent.token != "" {
+		// The topic may have been created again, with fewer partitions.
+		if spans := unpinned(sent.spans); spans != nil {
+			sent.spans = spans
+			return s.store(sent)
+		}
+	}
 	// A node checks all records before it writes one. So the others need not fail with one that it refuses.
 	isRefused := errors.Is(err, ErrInvalidRequest) || errors.Is(err, ErrNotFound)
-	if singles := sent.spans; isRefused && sent.token != "" && s.transaction == nil {
-		if singles = singly(singles); len(singles) > 1 {
+	if isRefused && sent.token != "" && s.transaction == nil {
+		if singles := singly(sent.spans); len(singles) > 1 {
 			// If the first half were postponed, the second would overtake it.
 			token := s.store(request{singles[:len(singles)/2], sent.deadline, sent.token, false})
 			return s.store(request{singles[len(singles)/2:], sent.deadline, token, false})

@@ -81,7 +81,7 @@ func (t *topicWriter) add(record *accepted) {
 		into.waiting = append(into.waiting, into.newest)
 	}
 	if record.key == nil && record.partition == nil && len(t.route.Leaders) > 0 {
-		record.options = withPartition(record.options, partition)
+		record.options, record.isPinned = withPartition(record.options, partition), true
 		t.bytes += record.size() - size
 	}
 	into.newest.add(record)

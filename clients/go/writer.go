@@ -143,7 +143,7 @@ func (w *writer) add(ctx context.Context, name string, record NewRecord, waiting
 		w.topics[name] = topic
 	}
 	// Unlike time.Now, this reads only one clock.
-	added := accepted{record.Key, record.Value, options, record.Partition, w.began.Add(time.Since(w.began)), waiting}
+	added := accepted{record.Key, record.Value, options, record.Partition, w.began.Add(time.Since(w.began)), waiting, false}
 	w.bytes += added.size()
 	topic.add(&added)
 	return nil

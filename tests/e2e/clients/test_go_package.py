@@ -93,6 +93,17 @@ def test_a_cursor_continues_and_a_record_keeps_its_parts(run):
     """, "reflect") == ["true", "true sent <nil>", "true sent <nil>"]
 
 
+def test_records_without_a_key_go_on_after_their_topic_was_created_again_with_fewer_partitions(run):
+    assert run("""
+        const name = topic + ".shrunk"
+        for _, partitions := range []uint32{16, 1} {
+            check(log.CreateTopic(ctx, name, highwater.TopicOptions{Partitions: partitions}))
+            for range 3 { fmt.Println(must(log.Write(ctx, name, text("keyless"))).Partition < partitions) }
+            must(v1.NewAdminServiceClient(log.Conn()).DeleteTopic(ctx, &v1.DeleteTopicRequest{Topic: name}))
+        }
+    """) == ["true"] * 6
+
+
 def test_a_trace_goes_from_the_writer_to_the_reader(run):
     assert run("""
         span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}})
