@@ -89,8 +89,10 @@ export class Worker {
         try {
             while (!this.#stop.isSet) {
                 const messages = await this.#take(concurrency - runners.size);
-                clearTimeout(timer);
-                if (this.#extra.length) timer = setTimeout(() => this.#releaseExtra(), EXTRA_WAIT_MS);
+                if (this.#taken > messages.length) {
+                    clearTimeout(timer);
+                    timer = setTimeout(() => this.#releaseExtra(), EXTRA_WAIT_MS);
+                }
                 for (const first of messages) {
                     const runner = this.#runFrom(first).then(() => {
                         runners.delete(runner);

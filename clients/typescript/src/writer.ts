@@ -161,7 +161,8 @@ export class Writer {
 
     #append(line: Batch[], entry: Entry, began: number): Batch {
         let batch = line.at(-1);
-        const isYoung = batch && began - batch.began <= BATCH_AGE_MAX * this.#nodes.timeoutMs;
+        // An older record would hide from `flush` in a younger batch.
+        const isYoung = batch && began >= batch.began && began - batch.began <= BATCH_AGE_MAX * this.#nodes.timeoutMs;
         if (!batch || !isYoung || batch.bytes + entry.bytes > this.#batchBytesMax)
             line.push((batch = this.#batchOf([], began)));
         batch.entries.add(entry);

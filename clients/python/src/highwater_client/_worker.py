@@ -47,6 +47,7 @@ class WorkLoop:
         self._leased: dict[str, bool] = {}
         self._settling: set[asyncio.Task[None]] = set()
         self._taken = 0
+        self._releasing: asyncio.TimerHandle | None = None
         # Runners on other threads use only the following fields.
         self._extra: deque[v1.LeasedMessage] = deque()
         self._extra_until = 0.0
@@ -74,9 +75,7 @@ class WorkLoop:
         try:
             while not self.stop.is_set:
                 if len(runners) >= self.concurrency:
-                    seconds = max(0, self._extra_until - monotonic()) if self._extra else None
-                    await asyncio.wait(runners, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
-                    self._release_extra()
+                    await asyncio.wait(runners, return_when=asyncio.FIRST_COMPLETED)
                 elif self._settling and len(self._leased) > self.concurrency + _TAKE_MESSAGES_MAX:
                     await asyncio.wait(self._settling, return_when=asyncio.FIRST_COMPLETED)
                 else:
@@ -95,6 +94,8 @@ class WorkLoop:
     async def _wind_up(self, runners: set[asyncio.Future[None]]) -> None:
         self._release_extra()
         await asyncio.gather(*runners, return_exceptions=True)
+        # The last outcomes reach this loop only in its next round.
+        await asyncio.sleep(0)
         while self._settling:
             await asyncio.wait(self._settling)
         # Their handlers were interrupted, so another worker can have them at once.
@@ -112,8 +113,13 @@ class WorkLoop:
         taken: v1.TakeResponse | None = await self.stop.unless_set(self._nodes.call(request, timeout=math.inf), _STOP_GRACE_SECONDS)
         messages = list(taken.messages) if taken else []
         self._leased |= {message.receipt: True for message in messages}
-        self._taken, self._extra_until = len(messages), monotonic() + _EXTRA_WAIT_SECONDS
-        self._extra.extend(messages[count:])
+        self._taken = len(messages)
+        if len(messages) > count:
+            self._extra_until = monotonic() + _EXTRA_WAIT_SECONDS
+            self._extra.extend(messages[count:])
+            if self._releasing:
+                self._releasing.cancel()
+            self._releasing = asyncio.get_running_loop().call_later(_EXTRA_WAIT_SECONDS, self._release_extra)
         return messages[:count]
 
     def _turns(self, first: v1.LeasedMessage) -> Iterator[v1.LeasedMessage]:

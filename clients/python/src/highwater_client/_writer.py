@@ -80,6 +80,7 @@ class Writer:
         self._failure: Exception | None = None
         self._is_closed = False
         self._batch_bytes_max = UNSPLIT_BYTES_MAX
+        self._batch_age_max = BATCH_AGE_MAX * nodes.timeout
         self._unpaused_bytes = 0
         # Other threads change only these two. They have no lock, because a signal handler can close the client.
         self._inbox: deque[tuple[str, bytes]] = deque()
@@ -188,7 +189,8 @@ class Writer:
     def _make_room(self, line: deque[_Batch], size: int, began: float) -> _Batch:
         """Counts records of this size, and returns the batch that must get them."""
         batch = line[-1] if line else None
-        if batch is None or batch.bytes + size > self._batch_bytes_max or began - batch.began > BATCH_AGE_MAX * self._nodes.timeout:
+        # An older record would hide from `flush` in a younger batch.
+        if batch is None or batch.bytes + size > self._batch_bytes_max or not 0 <= began - batch.began <= self._batch_age_max:
             line.append(batch := _Batch(began))
             self._unfinished.add(batch)
         batch.bytes += size
