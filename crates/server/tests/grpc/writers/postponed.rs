@@ -79,3 +79,18 @@ async fn only_a_plain_write_with_a_token_can_be_postponed() {
     let skips_all = v1::WriteRequest { skipped_partitions: vec![0, 1], ..plain };
     assert_eq!(write(&node, &skips_all).await.unwrap().offsets, [-1]);
 }
+
+#[tokio::test]
+async fn keys_move_to_added_partitions_only_once_no_partition_is_skipped() {
+    let node = TestNode::start().await;
+    node.create("orders", 2, &[]).await;
+    let mut token = new_token(&node).await;
+    let add = v1::AddPartitionsRequest { topic: "orders".into(), total_partitions: 8, ..Default::default() };
+    node.admin().await.add_partitions(add).await.unwrap();
+    for (skipped_partitions, count) in [(vec![1], 2), (vec![1], 2), (vec![], 2), (vec![], 8)] {
+        let sent = v1::WriteRequest { may_postpone: true, skipped_partitions, ..request(&token, 100, "") };
+        let written = write(&node, &sent).await.unwrap();
+        assert_eq!(BTreeSet::from_iter(written.partitions).len(), count);
+        token = written.token;
+    }
+}

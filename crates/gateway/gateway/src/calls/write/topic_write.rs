@@ -236,7 +236,9 @@ impl TopicWrite {
             true => self.session.broker.producer_ids().allocate().await?.id,
             false => token.producer,
         };
-        let (partitions, split_bytes) = (self.target.partition_count(), Some(self.target.split_bytes()));
+        // Otherwise, a later record of a key could go to an added partition, ahead of the skipped ones.
+        let partitions = if self.skipped.is_empty() { self.target.partition_count() } else { token.partitions };
+        let split_bytes = Some(self.target.split_bytes());
         Ok(Token { producer, sequence, partitions, split_bytes, ..token }.encode())
     }
 
@@ -246,8 +248,10 @@ impl TopicWrite {
             (Some(token), None) => (token.producer, ProducerEpoch(0), token.sequence),
             (None, _) => (ProducerId::NONE, ProducerEpoch(-1), Sequence::NONE),
         };
-        // For a single batch, the leader's check comes early enough.
-        let checks_first = self.resend == Resend::WholeRequest && self.builders().nth(1).is_some();
+        // For a single batch, the leader's check comes early enough. Unless it is postponed: the client can then no longer
+        // part a refused record from the others.
+        let has_several = self.builders().nth(1).is_some() || (self.may_postpone && self.partitions.len() > 1);
+        let checks_first = self.resend == Resend::WholeRequest && has_several;
         // A transaction's write can have more batches than a partition remembers of those that it has just stored.
         let has_runs = self.transaction.is_none()
             && bytes <= BATCH_BYTES_MAX
