@@ -85,7 +85,8 @@ func Connect(ctx context.Context, options Options) (*Client, error) {
 	}
 	client := &Client{
 		nodes: nodes, writer: newWriter(nodes, nil), stopTimeout: cmp.Or(options.StopTimeout, 10*time.Second),
-		putter: &putter{nodes: nodes, lines: map[destination]*putLine{}}, transactionalIDs: map[string]*transactionalID{},
+		putter:           &putter{nodes: nodes, lines: map[destination]*putLine{}, leaders: map[destination]uint64{}},
+		transactionalIDs: map[string]*transactionalID{},
 	}
 	client.open, client.stopLoops = context.WithCancel(nodes.life)
 	return client, nil

@@ -14,8 +14,12 @@ import (
 	pb "highwater/v1"
 )
 
-// For each queue and delay. With one, each call would wait for the one before it.
-const putsInFlightMax = 4
+const (
+	// For each queue and delay. With one, each call would wait for the one before it.
+	putsInFlightMax = 4
+	// Beyond this many queues, the client forgets their leaders, and learns them again.
+	knownLeadersMax = 10_000
+)
 
 // NewMessage is a message to put into a queue.
 type NewMessage struct {
@@ -53,6 +57,8 @@ type putter struct {
 
 	mutex sync.Mutex
 	lines map[destination]*putLine
+	// From the last responses.
+	leaders map[destination]uint64
 }
 
 type putLine struct {
@@ -163,7 +169,7 @@ func (p *putter) putTogether(to destination, puts []waitingPut) {
 }
 
 func (p *putter) request(ctx context.Context, over retrier, to destination, messages ...*pb.NewQueueMessage) error {
-	service := pb.NewQueueServiceClient(over)
+	service := pb.NewQueueServiceClient(over.at(p.leaderOf(to)))
 	token, hasToken := p.tokens.take("")
 	if !hasToken {
 		begun, err := service.InitQueueWriter(ctx, &pb.InitQueueWriterRequest{Queue: to.queue, VirtualHost: to.virtualHost})
@@ -177,6 +183,22 @@ func (p *putter) request(ctx context.Context, over retrier, to destination, mess
 	})
 	if err == nil && response.Token != nil {
 		p.tokens.giveBack("", *response.Token)
+		p.noteLeader(to, response.GetLeader())
 	}
 	return err
+}
+
+func (p *putter) leaderOf(to destination) uint64 {
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	return p.leaders[to]
+}
+
+func (p *putter) noteLeader(to destination, leader uint64) {
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	if len(p.leaders) > knownLeadersMax {
+		clear(p.leaders)
+	}
+	p.leaders[to] = leader
 }

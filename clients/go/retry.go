@@ -90,17 +90,21 @@ func (r retrier) Invoke(ctx context.Context, method string, request, response an
 	}
 	limited, cancel := context.WithTimeout(ctx, r.timeout+extra)
 	defer cancel()
+	problems, timeouts := map[string]string{}, 0
 	if address := r.nodes.direct(r.node); address != "" {
 		// A refusal is repeated too, because the address may have passed to another cluster since its probe.
 		failure := r.try(limited, address, attempt+extra, method, frozen, response, options...)
 		if failure == nil {
 			return nil
 		}
-		if errors.Is(failure, ErrUnavailable) && limited.Err() == nil {
-			r.nodes.moveOn(address)
+		if errors.Is(failure, ErrUnavailable) && failure.Code != "THROTTLED" {
+			// The attempt may have taken effect, so no later one counts as the first.
+			problems[address] = fmt.Sprintf("%s: %v", address, failure)
+			if limited.Err() == nil {
+				r.nodes.moveOn(address)
+			}
 		}
 	}
-	problems, timeouts := map[string]string{}, 0
 	last := fromStatus(status.New(codes.DeadlineExceeded, ""))
 	for pause := pauseMin; limited.Err() == nil; pause = min(2*pause, pauseMax) {
 		address, isTrusted, count := r.nodes.choose()

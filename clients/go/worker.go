@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "highwater/v1"
@@ -30,7 +31,9 @@ const (
 	// The extra messages of a Take are this much work. Those that still wait after extraWaitMax go back.
 	extraWork, extraWaitMax = 50 * time.Millisecond, 250 * time.Millisecond
 	// A Take asks for at most this many extra messages for each that the one before it has brought.
-	extraGrowth = 4
+	extraGrowth = 16
+	// The average time of a handler is that of about its last this many messages.
+	paceSamples = 4
 )
 
 // ErrReject is for a message that can never be processed. If a handler returns or wraps it, the message becomes a dead
@@ -93,6 +96,8 @@ type worker struct {
 	logger  *slog.Logger
 	// The receipts of finished messages, which share their calls of Settle.
 	finished chan string
+	// The node that keeps the leases, or 0.
+	coordinator atomic.Uint64
 
 	mutex sync.Mutex
 	// The receipts whose leases are renewed, and whether each is still without an outcome.
@@ -100,7 +105,7 @@ type worker struct {
 }
 
 func (w *worker) service(timeout time.Duration) pb.WorkServiceClient {
-	return pb.NewWorkServiceClient(w.nodes.within(timeout))
+	return pb.NewWorkServiceClient(w.nodes.within(timeout).at(w.coordinator.Load()))
 }
 
 func (w *worker) run(loop loop) error {
@@ -121,8 +126,11 @@ func (w *worker) dispatch(loop loop, leasing context.Context) error {
 	defer handlers.Wait()
 	busy, ended := 0, make(chan time.Duration, w.Concurrency)
 	// The average time of a handler, and the size of the last Take.
-	pace, taken := extraWork, 0
-	noteEnd := func(took time.Duration) { busy, pace = busy-1, pace+(took-pace)/4 }
+	pace, taken, samples := extraWork, 0, time.Duration(0)
+	noteEnd := func(took time.Duration) {
+		busy, samples = busy-1, min(samples+1, paceSamples)
+		pace += (took - pace) / samples
+	}
 	for loop.running.Err() == nil {
 		if busy == w.Concurrency || len(ended) > 0 {
 			noteEnd(<-ended)
@@ -167,6 +175,10 @@ func (w *worker) take(ctx context.Context, count, extra int) ([]*pb.LeasedMessag
 		ExtraMessages: uint32(extra), WaitMs: new(uint32(takeWaitMs)), LeaseMs: milliseconds(w.Lease),
 		MaxMessageBytes: messageBytesMax, ClientId: "highwater-client-go",
 	})
+	// Idle workers stay spread over the nodes, and one with a rack keeps its messages from crossing zones twice.
+	if w.nodes.rack == "" {
+		w.coordinator.Store(taken.GetCoordinator())
+	}
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
 	for _, message := range taken.GetMessages() {

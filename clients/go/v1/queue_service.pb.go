@@ -1913,7 +1913,10 @@ func (x *PutMessagesRequest) GetToken() uint64 {
 type PutMessagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// For the writer's next PutMessages. Absent if the request had no token.
-	Token         *uint64 `protobuf:"varint,1,opt,name=token,proto3,oneof" json:"token,omitempty"`
+	Token *uint64 `protobuf:"varint,1,opt,name=token,proto3,oneof" json:"token,omitempty"`
+	// Id of the queue's leader, which answers the next request sooner than other nodes. Absent if it is not known, after
+	// a delay or a direct reply, and over HTTP.
+	Leader        *uint64 `protobuf:"varint,2,opt,name=leader,proto3,oneof" json:"leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1951,6 +1954,13 @@ func (*PutMessagesResponse) Descriptor() ([]byte, []int) {
 func (x *PutMessagesResponse) GetToken() uint64 {
 	if x != nil && x.Token != nil {
 		return *x.Token
+	}
+	return 0
+}
+
+func (x *PutMessagesResponse) GetLeader() uint64 {
+	if x != nil && x.Leader != nil {
+		return *x.Leader
 	}
 	return 0
 }
@@ -4718,10 +4728,12 @@ const file_highwater_v1_queue_service_proto_rawDesc = "" +
 	"\bmessages\x18\x02 \x03(\v2\x1d.highwater.v1.NewQueueMessageR\bmessages\x12\x19\n" +
 	"\bdelay_ms\x18\x03 \x01(\x04R\adelayMs\x12!\n" +
 	"\fvirtual_host\x18\x04 \x01(\tR\vvirtualHost\x12\x14\n" +
-	"\x05token\x18\x05 \x01(\x04R\x05token\":\n" +
+	"\x05token\x18\x05 \x01(\x04R\x05token\"b\n" +
 	"\x13PutMessagesResponse\x12\x19\n" +
-	"\x05token\x18\x01 \x01(\x04H\x00R\x05token\x88\x01\x01B\b\n" +
-	"\x06_token\"\xb6\x02\n" +
+	"\x05token\x18\x01 \x01(\x04H\x00R\x05token\x88\x01\x01\x12\x1b\n" +
+	"\x06leader\x18\x02 \x01(\x04H\x01R\x06leader\x88\x01\x01B\b\n" +
+	"\x06_tokenB\t\n" +
+	"\a_leader\"\xb6\x02\n" +
 	"\x13TakeMessagesRequest\x127\n" +
 	"\x05start\x18\x01 \x01(\v2\x1f.highwater.v1.TakeMessagesStartH\x00R\x05start\x126\n" +
 	"\x06finish\x18\x02 \x01(\v2\x1c.highwater.v1.FinishMessagesH\x00R\x06finish\x129\n" +

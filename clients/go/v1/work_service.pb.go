@@ -206,7 +206,9 @@ type TakeResponse struct {
 	Errors []*ErrorDetail `protobuf:"bytes,2,rep,name=errors,proto3" json:"errors,omitempty"`
 	// In a response without messages: upper bound of the confirmed messages that were behind an open transaction
 	// when the call began.
-	HeldBack      uint64 `protobuf:"varint,3,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
+	HeldBack uint64 `protobuf:"varint,3,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
+	// In a response with messages: id of the node that keeps the queue's leases, or 0. It answers all calls sooner.
+	Coordinator   uint64 `protobuf:"varint,4,opt,name=coordinator,proto3" json:"coordinator,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -258,6 +260,13 @@ func (x *TakeResponse) GetErrors() []*ErrorDetail {
 func (x *TakeResponse) GetHeldBack() uint64 {
 	if x != nil {
 		return x.HeldBack
+	}
+	return 0
+}
+
+func (x *TakeResponse) GetCoordinator() uint64 {
+	if x != nil {
+		return x.Coordinator
 	}
 	return 0
 }
@@ -643,11 +652,12 @@ const file_highwater_v1_work_service_proto_rawDesc = "" +
 	"\fvirtual_host\x18\a \x01(\tR\vvirtualHost\x12%\n" +
 	"\x0eextra_messages\x18\b \x01(\rR\rextraMessagesB\n" +
 	"\n" +
-	"\b_wait_ms\"\x97\x01\n" +
+	"\b_wait_ms\"\xb9\x01\n" +
 	"\fTakeResponse\x127\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1b.highwater.v1.LeasedMessageR\bmessages\x121\n" +
 	"\x06errors\x18\x02 \x03(\v2\x19.highwater.v1.ErrorDetailR\x06errors\x12\x1b\n" +
-	"\theld_back\x18\x03 \x01(\x04R\bheldBack\"\xa0\x02\n" +
+	"\theld_back\x18\x03 \x01(\x04R\bheldBack\x12 \n" +
+	"\vcoordinator\x18\x04 \x01(\x04R\vcoordinator\"\xa0\x02\n" +
 	"\rLeasedMessage\x12\x18\n" +
 	"\areceipt\x18\x01 \x01(\tR\areceipt\x12\x12\n" +
 	"\x04body\x18\x02 \x01(\fR\x04body\x12.\n" +

@@ -114,7 +114,7 @@ export class Nodes {
         request: MessageInitShape<I>,
         attempts: Attempts = {},
     ): Promise<Buffer> {
-        const { encoded, nodeId = 0n, signal } = attempts;
+        const { encoded } = attempts;
         const fields = toBinary<I>(method.input, create<I>(method.input, request));
         const payload = encoded ? Buffer.concat([fields, ...encoded]) : fields;
         const { waitMs = 0, maxWaitMs = 0 } = request as { waitMs?: number; maxWaitMs?: number };
@@ -125,14 +125,6 @@ export class Nodes {
             lane?.over ?? (payload.length >= COMPRESSED_BYTES_MIN ? this.#compressing : undefined) ?? this.connections;
         if (lane) lane.calls++;
         try {
-            const address = this.#direct.addressOf(nodeId);
-            try {
-                if (address) return await over.call(address, method, payload, ATTEMPT_MS + extraMs, signal);
-            } catch (error) {
-                if (signal?.aborted) throw error;
-                // A refusal is repeated too, because the address may have passed to another cluster since its probe.
-                if (error instanceof Unavailable) this.#moveOn(address!);
-            }
             return await this.#repeat(over, method, payload, extraMs, attempts);
         } finally {
             if (lane) lane.calls--;
@@ -150,12 +142,25 @@ export class Nodes {
         method: DescMethod,
         payload: Uint8Array,
         extraMs: number,
-        { timeoutMs = this.timeoutMs, attemptMs = ATTEMPT_MS, signal, tellsRefusal }: Attempts,
+        { timeoutMs = this.timeoutMs, attemptMs = ATTEMPT_MS, nodeId = 0n, signal, tellsRefusal }: Attempts,
     ): Promise<Buffer> {
         const began = performance.now();
         const leftMs = () => began + timeoutMs + extraMs - performance.now();
         const problems = new Map<string, string>();
         attemptMs = Math.min(attemptMs, timeoutMs / 3);
+        const direct = this.#direct.addressOf(nodeId);
+        if (direct) {
+            try {
+                return await over.call(direct, method, payload, attemptMs + extraMs, signal);
+            } catch (error) {
+                if (signal?.aborted) throw error;
+                // A refusal is repeated too, because the address may have passed to another cluster since its probe.
+                if (error instanceof Unavailable && !isRefusal(error)) {
+                    problems.set(direct, `${direct}: ${error.message}`);
+                    this.#moveOn(direct);
+                }
+            }
+        }
         for (let pauseMs = PAUSE_MS_MIN, timeouts = 0; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
             const address = this.#current;
             const isCutShort = leftMs() < attemptMs;

@@ -8,6 +8,8 @@ import { BATCH_AGE_MAX, RECORD_BYTES, UNSPLIT_BYTES_MAX } from "./writer.js";
 
 // For each queue and delay. With one, each call would wait for the one before it.
 const IN_FLIGHT_MAX = 4;
+// Beyond this many queues, the client forgets their leaders, and learns them again.
+const KNOWN_LEADERS_MAX = 10_000;
 
 /** What the messages of a request have in common. */
 interface Destination {
@@ -38,6 +40,8 @@ export class Putter {
     // Each request takes a token for itself. It gives one back only if it knows its outcome.
     readonly #tokens: bigint[] = [];
     readonly #lines = new Map<string, Line>();
+    /** From the last responses, by the names of the lines. */
+    readonly #leaders = new Map<string, bigint | undefined>();
 
     constructor(nodes: Nodes) {
         this.#nodes = nodes;
@@ -51,12 +55,12 @@ export class Putter {
         if (line.inFlight === IN_FLIGHT_MAX) {
             const isStored = Promise.withResolvers<boolean>();
             line.waiting.push({ message, deadline, signal, isStored });
-            if (!(await abortable(isStored.promise, signal))) await this.#request(to, [message], deadline, { signal });
+            if (!(await abortable(isStored.promise, signal))) await this.#request(line, [message], deadline, { signal });
             return;
         }
         line.inFlight++;
         try {
-            await this.#request(to, [message], deadline, { signal });
+            await this.#request(line, [message], deadline, { signal });
         } finally {
             void this.#passTurn(line);
         }
@@ -67,7 +71,7 @@ export class Putter {
         for (let together; (together = this.#next(line)).length;) {
             try {
                 const messages = together.map(({ message }) => message);
-                await this.#request(line.to, messages, together[0].deadline, { tellsRefusal: true });
+                await this.#request(line, messages, together[0].deadline, { tellsRefusal: true });
                 for (const { isStored } of together) isStored.resolve(true);
             } catch (error) {
                 for (const { isStored } of together) {
@@ -95,11 +99,13 @@ export class Putter {
         return together;
     }
 
-    async #request(to: Destination, messages: NewMessage[], deadline: number, attempts: Attempts): Promise<void> {
+    async #request({ name, to }: Line, messages: NewMessage[], deadline: number, attempts: Attempts): Promise<void> {
         const { initQueueWriter, putMessages } = QueueService.method;
-        const inTime = () => ({ ...attempts, timeoutMs: deadline - performance.now() });
+        const inTime = () => ({ ...attempts, nodeId: this.#leaders.get(name), timeoutMs: deadline - performance.now() });
         const token = this.#tokens.pop() ?? (await this.#nodes.call(initQueueWriter, to, inTime())).token;
         const response = await this.#nodes.call(putMessages, { ...to, messages, token }, inTime());
         if (response.token) this.#tokens.push(response.token);
+        if (this.#leaders.size > KNOWN_LEADERS_MAX) this.#leaders.clear();
+        this.#leaders.set(name, response.leader);
     }
 }

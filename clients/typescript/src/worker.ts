@@ -20,7 +20,9 @@ const TAKE_MESSAGES_MAX = 1000;
 const EXTRA_WORK_MS = 50;
 const EXTRA_WAIT_MS = 250;
 // A Take asks for at most this many extra messages for each that the one before it has brought.
-const EXTRA_GROWTH = 4;
+const EXTRA_GROWTH = 16;
+// The average time of a handler is that of about its last this many messages.
+const PACE_SAMPLES = 4;
 const DELAY_MS_MIN = 1000;
 const DELAY_MS_MAX = 300_000;
 const ERROR_BYTES_MAX = 1000;
@@ -68,6 +70,9 @@ export class Worker {
     #extra: LeasedMessage[] = [];
     #taken = 0;
     #handlerMs = EXTRA_WORK_MS;
+    #samples = 0;
+    /** The node that keeps the leases. */
+    #coordinator?: bigint;
 
     constructor(nodes: Nodes, queue: string, handler: (message: Message) => unknown, options: WorkOptions) {
         const { concurrency = 1, attempts = 5, leaseMs = 60_000, virtualHost } = options;
@@ -126,8 +131,10 @@ export class Worker {
             maxMessageBytes: MESSAGE_BYTES_MAX,
         };
         const taken = await this.#stop.unlessSet(STOP_GRACE_MS, (signal) =>
-            this.#nodes.call(take, request, { timeoutMs: Infinity, signal }),
+            this.#nodes.call(take, request, { timeoutMs: Infinity, nodeId: this.#coordinator, signal }),
         );
+        // Idle workers stay spread over the nodes, and one with a rack keeps its messages from crossing zones twice.
+        this.#coordinator = this.#nodes.rack ? undefined : taken?.coordinator;
         const messages = taken?.messages ?? [];
         for (const { receipt } of messages) this.#leased.set(receipt, true);
         this.#taken = messages.length;
@@ -160,7 +167,8 @@ export class Worker {
             } catch (error) {
                 this.#track(this.#fail(message, error));
             }
-            this.#handlerMs += (performance.now() - began - this.#handlerMs) / 4;
+            this.#samples = Math.min(this.#samples + 1, PACE_SAMPLES);
+            this.#handlerMs += (performance.now() - began - this.#handlerMs) / this.#samples;
             if (this.#stop.isSet) return;
         }
     }
@@ -194,7 +202,7 @@ export class Worker {
         for (const receipt of receipts) this.#leased.set(receipt, false);
         try {
             const timeoutMs = Math.min(this.#options.leaseMs, SETTLE_MS_MAX);
-            await this.#nodes.call(settle, { ...this.#queue, receipts, ...outcome }, { timeoutMs });
+            await this.#nodes.call(settle, { ...this.#queue, receipts, ...outcome }, { timeoutMs, nodeId: this.#coordinator });
         } catch (error) {
             this.#nodes.warn(
                 `${receipts.length} handled messages of queue ${this.#queue.queue} may come again: ${error}`,
@@ -211,7 +219,8 @@ export class Worker {
                 await sleep(leaseMs / 3, signal, closed);
                 for (const all = [...this.#leased.keys()]; all.length;) {
                     const request = { ...this.#queue, receipts: all.splice(0, TAKE_MESSAGES_MAX), leaseMs };
-                    const { endedReceipts } = await this.#nodes.call(extend, request, { timeoutMs: leaseMs, signal });
+                    const attempts = { timeoutMs: leaseMs, nodeId: this.#coordinator, signal };
+                    const { endedReceipts } = await this.#nodes.call(extend, request, attempts);
                     for (const receipt of endedReceipts.filter((each) => this.#leased.get(each))) {
                         this.#nodes.warn(
                             `the lease of a message of queue ${request.queue} has ended, so another worker may have it`,

@@ -87,32 +87,26 @@ class Nodes:
         self._processes.pop(self, None)
 
     async def call(
-        self, request: Message, *, timeout: float | None = None, attempt: float = ATTEMPT_SECONDS, tells_refusal: bool = False
+        self, request: Message, *, timeout: float | None = None, attempt: float = ATTEMPT_SECONDS, tells_refusal: bool = False,
+        node_id: int = 0,
     ) -> Any:
         """Repeats the same request until `timeout`, to which the request's own wait is added.
 
-        With `tells_refusal`, raises `RefusedAtOnce` where that applies.
+        With `tells_refusal`, raises `RefusedAtOnce` where that applies. The first attempt goes to `node_id`, if that is reachable.
         """
-        response = await self.call_for_bytes(request, timeout=timeout, attempt=attempt, tells_refusal=tells_refusal)
+        response = await self.call_for_bytes(request, timeout=timeout, attempt=attempt, tells_refusal=tells_refusal, node_id=node_id)
         return getattr(v1, _method(request, is_stream=False).output_type.name).FromString(response)
 
     async def call_for_bytes(
         self, request: Message, *, timeout: float | None = None, attempt: float = ATTEMPT_SECONDS, tells_refusal: bool = False,
         fields: Iterable[bytes] = (), node_id: int = 0,
     ) -> bytes:
-        """Like `call`. The request has further, encoded `fields`. Its first attempt goes to `node_id`, if that is reachable."""
+        """Like `call`. The request has further, encoded `fields`."""
         method, payload = _method(request, is_stream=False), b"".join([request.SerializeToString(), *fields])
         wait_ms = getattr(request, "wait_ms", 0) + getattr(request, "max_wait_ms", 0)
         timeout, extra = self.timeout if timeout is None else timeout, wait_ms / 1000 + len(payload) / _BYTES_PER_SECOND_MIN
         with self._connections.waiting_lane() if wait_ms else nullcontext(0) as lane:
-            if address := self._direct.address_of(node_id):
-                try:
-                    return await self._attempt(self._channel(address, lane), method, payload, attempt + extra)
-                except Unavailable:
-                    self._move_on(address)
-                except HighwaterError:
-                    pass  # The address may have passed to another cluster since its probe.
-            return await self._repeat(method, payload, lane, timeout, extra, attempt, tells_refusal)
+            return await self._repeat(method, payload, lane, timeout, extra, attempt, tells_refusal, node_id)
 
     def try_another(self, reason: str, due_at: float) -> None:
         """Moves on to the next node, although the current one answers."""
@@ -120,11 +114,20 @@ class Nodes:
         self._report(reason, due_at)
 
     async def _repeat(
-        self, method: MethodDescriptor, payload: bytes, lane: int, timeout: float, extra: float, attempt: float, tells_refusal: bool
+        self, method: MethodDescriptor, payload: bytes, lane: int, timeout: float, extra: float, attempt: float, tells_refusal: bool,
+        node_id: int,
     ) -> bytes:
         began = monotonic()
         deadline, attempt, pause, timeouts = began + timeout + extra, min(attempt, timeout / 3), _PAUSE_SECONDS_MIN, 0
         problems: dict[str, Unavailable] = {}
+        if direct := self._direct.address_of(node_id):
+            try:
+                return await self._attempt(self._channel(direct, lane), method, payload, attempt + extra)
+            except HighwaterError as error:
+                # A refusal is repeated too, because the address may have passed to another cluster since its probe.
+                if isinstance(error, Unavailable) and not _is_refusal(error):
+                    problems[direct] = error
+                    self._move_on(direct)
         while True:
             address, is_cut_short = self._current, deadline - monotonic() < attempt
             try:
@@ -132,8 +135,7 @@ class Nodes:
                     await self._verify(address)
                 return await self._attempt(self._channel(address, lane), method, payload, min(attempt + extra, deadline - monotonic()))
             except HighwaterError as error:
-                is_refusal = error.code == "THROTTLED" or not isinstance(error, Unavailable | Closed)
-                if tells_refusal and is_refusal and not problems:
+                if tells_refusal and _is_refusal(error) and not problems:
                     raise RefusedAtOnce from error
                 if not isinstance(error, Unavailable):
                     raise
@@ -233,6 +235,10 @@ class Nodes:
             await asyncio.sleep(_DISCOVERY_SECONDS)
             with suppress(HighwaterError):
                 self._learn(await self.call(v1.DescribeClusterRequest(), timeout=_DISCOVERY_SECONDS))
+
+
+def _is_refusal(error: HighwaterError) -> bool:
+    return error.code == "THROTTLED" or not isinstance(error, Unavailable | Closed)
 
 
 def _method(request: Message, is_stream: bool) -> MethodDescriptor:

@@ -13,6 +13,8 @@ from ._writer import BATCH_AGE_MAX, RECORD_BYTES, UNSPLIT_BYTES_MAX
 
 # For each queue and delay. With one, each call would wait for the one before it.
 _IN_FLIGHT_MAX = 4
+# Beyond this many queues, the client forgets their leaders, and learns them again.
+_KNOWN_LEADERS_MAX = 10_000
 
 
 class Destination(NamedTuple):
@@ -42,6 +44,8 @@ class Putter:
         # Each request takes a token for itself. It gives one back only if it knows its outcome.
         self._tokens: list[int] = []
         self._lines: dict[Destination, _Line] = {}
+        # From the last responses.
+        self._leaders: dict[Destination, int] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def put(self, to: Destination, message: v1.NewQueueMessage) -> None:
@@ -90,4 +94,8 @@ class Putter:
         start = v1.InitQueueWriterRequest(queue=to.queue, virtual_host=to.virtual_host)
         token = self._tokens.pop() if self._tokens else (await self._nodes.call(start, timeout=deadline - monotonic())).token
         request = v1.PutMessagesRequest(queue=to.queue, virtual_host=to.virtual_host, delay_ms=to.delay_ms, messages=messages, token=token)
-        self._tokens.append((await self._nodes.call(request, timeout=deadline - monotonic(), tells_refusal=is_shared)).token)
+        response = await self._nodes.call(request, timeout=deadline - monotonic(), tells_refusal=is_shared, node_id=self._leaders.get(to, 0))
+        self._tokens.append(response.token)
+        if len(self._leaders) > _KNOWN_LEADERS_MAX:
+            self._leaders.clear()
+        self._leaders[to] = response.leader

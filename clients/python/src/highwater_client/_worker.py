@@ -29,7 +29,9 @@ _TAKE_MESSAGES_MAX = 1000
 # The extra messages of a Take are this much work. Those that still wait after the longer time go back.
 _EXTRA_WORK_SECONDS, _EXTRA_WAIT_SECONDS = 0.05, 0.25
 # A Take asks for at most this many extra messages for each that the one before it has brought.
-_EXTRA_GROWTH = 4
+_EXTRA_GROWTH = 16
+# The average time of a handler is that of about its last this many messages.
+_PACE_SAMPLES = 4
 # A task whose handler never waits lets the event loop run this often.
 _BUSY_SECONDS_MAX = 0.005
 _DELAY_MS_MIN, _DELAY_MS_MAX = 1000, 300_000
@@ -47,11 +49,13 @@ class WorkLoop:
         self._leased: dict[str, bool] = {}
         self._settling: set[asyncio.Task[None]] = set()
         self._taken = 0
+        # The node that keeps the leases, or 0.
+        self._coordinator = 0
         self._releasing: asyncio.TimerHandle | None = None
         # Runners on other threads use only the following fields.
         self._extra: deque[v1.LeasedMessage] = deque()
         self._extra_until = 0.0
-        self._handler_seconds = _EXTRA_WORK_SECONDS
+        self._handler_seconds, self._samples = _EXTRA_WORK_SECONDS, 0
         self._finished: deque[str] = deque()
         self._is_finishing = False
 
@@ -110,7 +114,9 @@ class WorkLoop:
             extra_messages=min(quick, _EXTRA_GROWTH * self._taken, _TAKE_MESSAGES_MAX),
             wait_ms=_TAKE_WAIT_MS, lease_ms=int(self._lease * 1000), max_message_bytes=MESSAGE_BYTES_MAX,
         )
-        taken: v1.TakeResponse | None = await self.stop.unless_set(self._nodes.call(request, timeout=math.inf), _STOP_GRACE_SECONDS)
+        taken: v1.TakeResponse | None = await self.stop.unless_set(self._call(request, math.inf), _STOP_GRACE_SECONDS)
+        # Idle workers stay spread over the nodes, and one with a rack keeps its messages from crossing zones twice.
+        self._coordinator = taken.coordinator if taken and not self._nodes.rack else 0
         messages = list(taken.messages) if taken else []
         self._leased |= {message.receipt: True for message in messages}
         self._taken = len(messages)
@@ -154,7 +160,8 @@ class WorkLoop:
             if not self._is_finishing:
                 self._is_finishing = True
                 self.stop.call_soon(lambda: self._start(self._finish()))
-        self._handler_seconds += (monotonic() - began - self._handler_seconds) / 4
+        self._samples = min(self._samples + 1, _PACE_SAMPLES)
+        self._handler_seconds += (monotonic() - began - self._handler_seconds) / self._samples
 
     def _start(self, settling: Coroutine[Any, Any, None]) -> None:
         self._settling.add(task := asyncio.create_task(settling))
@@ -184,7 +191,7 @@ class WorkLoop:
         request.queue, request.virtual_host, receipts = self._queue, self._virtual_host, list(request.receipts)
         self._leased |= dict.fromkeys(receipts, False)
         try:
-            await self._nodes.call(request, timeout=min(self._lease, _SETTLE_SECONDS_MAX))
+            await self._call(request, min(self._lease, _SETTLE_SECONDS_MAX))
         except HighwaterError as error:
             logger.warning("%d handled messages of queue %s may come again: %s", len(receipts), self._queue, error)
         for receipt in receipts:
@@ -198,9 +205,12 @@ class WorkLoop:
                     queue=self._queue, virtual_host=self._virtual_host, receipts=receipts, lease_ms=int(self._lease * 1000)
                 )
                 with suppress(HighwaterError):
-                    for receipt in filter(self._leased.get, (await self._nodes.call(request, timeout=self._lease)).ended_receipts):
+                    for receipt in filter(self._leased.get, (await self._call(request, self._lease)).ended_receipts):
                         logger.warning("the lease of a message of queue %s has expired, so another worker may have it", self._queue)
                         del self._leased[receipt]
+
+    async def _call(self, request: v1.TakeRequest | v1.SettleRequest | v1.ExtendRequest, timeout: float) -> Any:
+        return await self._nodes.call(request, timeout=timeout, node_id=self._coordinator)
 
     async def _has_dead_letters(self) -> bool:
         """Without a dead-letter queue, a rejection would delete the message."""

@@ -2812,10 +2812,12 @@ class PutMessagesRequest(_message.Message):
     def __init__(self, queue: _Optional[str] = ..., messages: _Optional[_Iterable[_Union[NewQueueMessage, _Mapping]]] = ..., delay_ms: _Optional[int] = ..., virtual_host: _Optional[str] = ..., token: _Optional[int] = ...) -> None: ...
 
 class PutMessagesResponse(_message.Message):
-    __slots__ = ("token",)
+    __slots__ = ("token", "leader")
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    LEADER_FIELD_NUMBER: _ClassVar[int]
     token: int
-    def __init__(self, token: _Optional[int] = ...) -> None: ...
+    leader: int
+    def __init__(self, token: _Optional[int] = ..., leader: _Optional[int] = ...) -> None: ...
 
 class TakeMessagesRequest(_message.Message):
     __slots__ = ("start", "finish", "requeue", "reject", "stop")
@@ -4091,14 +4093,16 @@ class TakeRequest(_message.Message):
     def __init__(self, queue: _Optional[str] = ..., max_messages: _Optional[int] = ..., wait_ms: _Optional[int] = ..., lease_ms: _Optional[int] = ..., max_message_bytes: _Optional[int] = ..., client_id: _Optional[str] = ..., virtual_host: _Optional[str] = ..., extra_messages: _Optional[int] = ...) -> None: ...
 
 class TakeResponse(_message.Message):
-    __slots__ = ("messages", "errors", "held_back")
+    __slots__ = ("messages", "errors", "held_back", "coordinator")
     MESSAGES_FIELD_NUMBER: _ClassVar[int]
     ERRORS_FIELD_NUMBER: _ClassVar[int]
     HELD_BACK_FIELD_NUMBER: _ClassVar[int]
+    COORDINATOR_FIELD_NUMBER: _ClassVar[int]
     messages: _containers.RepeatedCompositeFieldContainer[LeasedMessage]
     errors: _containers.RepeatedCompositeFieldContainer[ErrorDetail]
     held_back: int
-    def __init__(self, messages: _Optional[_Iterable[_Union[LeasedMessage, _Mapping]]] = ..., errors: _Optional[_Iterable[_Union[ErrorDetail, _Mapping]]] = ..., held_back: _Optional[int] = ...) -> None: ...
+    coordinator: int
+    def __init__(self, messages: _Optional[_Iterable[_Union[LeasedMessage, _Mapping]]] = ..., errors: _Optional[_Iterable[_Union[ErrorDetail, _Mapping]]] = ..., held_back: _Optional[int] = ..., coordinator: _Optional[int] = ...) -> None: ...
 
 class LeasedMessage(_message.Message):
     __slots__ = ("receipt", "body", "headers", "timestamp_ms", "offset", "returns", "is_redelivered", "routing_key")

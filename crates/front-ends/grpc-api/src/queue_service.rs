@@ -84,8 +84,7 @@ impl QueueService for Api {
         let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let request = request.into_inner();
         record_topic(&request.queue);
-        let token = queues.put(request).await.map_err(status)?;
-        Ok(Response::new(v1::PutMessagesResponse { token }))
+        queues.put(request).await.map(Response::new).map_err(status)
     }
 
     async fn import_messages(

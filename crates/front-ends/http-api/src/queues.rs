@@ -27,7 +27,9 @@ pub(crate) async fn put(
     let v1::EnqueueMessagesRequest { queue, messages, delay_ms, virtual_host, token } = request;
     let messages = messages_from_json(messages)?;
     let request = v1::PutMessagesRequest { queue, messages, delay_ms, virtual_host, token };
-    Ok(caller.queues().put_messages(request).await?.into_inner())
+    let response = caller.queues().put_messages(request).await?.into_inner();
+    // A client of this API does not know the nodes by their ids.
+    Ok(v1::PutMessagesResponse { leader: None, ..response })
 }
 
 pub(crate) async fn put_one(

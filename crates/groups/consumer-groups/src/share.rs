@@ -46,6 +46,7 @@ pub use key_order::{CrowdingKey, KeyHash};
 pub use lease::{Lease, LeaseAction, LeaseGrant, LeaseId, LeaseUpdate};
 pub use ledger::{Assignment, EpochStart, Ledger, LedgerChange, RecordCopy, Returned, ShareGroup};
 pub use offset_ranges::OffsetRanges;
+pub(crate) use offset_ranges::runs;
 pub use stranded::{Death, Stranded, stranded_member};
 
 use crate::ids::{GroupName, MemberId};

@@ -16,7 +16,7 @@ use highwater_gateway::leader_calls::{Effect, LeaderCalls, Place};
 use highwater_proto::UnaryCall;
 use highwater_proto::internal::v1;
 use highwater_types::limits::ELECTION_PATIENCE_LONG;
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, TopicName};
+use highwater_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionId, TopicName};
 
 use crate::QueueTopic;
 use crate::coordinator_service::{leases, share_groups as messages};
@@ -348,6 +348,12 @@ impl CoordinatorCalls {
 
     /// Returns the coordinator of a group if it is another node. First creates the shards for groups if the
     /// cluster has none yet.
+    /// Returns the node that coordinates a group.
+    pub(crate) async fn coordinator_of(&self, group: &GroupName) -> Result<NodeId, BrokerError> {
+        let elsewhere = self.coordinator_elsewhere(group).await?;
+        Ok(elsewhere.map_or(self.broker.cluster().node(), |coordinator| coordinator.node.node))
+    }
+
     async fn coordinator_elsewhere(&self, group: &GroupName) -> Result<Option<Coordinator>, BrokerError> {
         self.broker.groups().ensure_shards().await?;
         let found = self.leader_calls().leader(Place::Group(group)).await?;

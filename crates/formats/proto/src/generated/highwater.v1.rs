@@ -14090,6 +14090,10 @@ pub struct PutMessagesResponse {
     /// For the writer's next PutMessages. Absent if the request had no token.
     #[prost(uint64, optional, tag = "1")]
     pub token: ::core::option::Option<u64>,
+    /// Id of the queue's leader, which answers the next request sooner than other nodes. Absent if it is not known, after
+    /// a delay or a direct reply, and over HTTP.
+    #[prost(uint64, optional, tag = "2")]
+    pub leader: ::core::option::Option<u64>,
 }
 /// A message from a consumer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -19245,6 +19249,9 @@ pub struct TakeResponse {
     /// when the call began.
     #[prost(uint64, tag = "3")]
     pub held_back: u64,
+    /// In a response with messages: id of the node that keeps the queue's leases, or 0. It answers all calls sooner.
+    #[prost(uint64, tag = "4")]
+    pub coordinator: u64,
 }
 /// A message that a worker owns.
 #[derive(Clone, PartialEq, ::prost::Message)]

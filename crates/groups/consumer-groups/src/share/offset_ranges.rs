@@ -194,6 +194,11 @@ fn length(range: &Range<Offset>) -> u64 {
     range.end.0.abs_diff(range.start.0)
 }
 
+/// Joins consecutive offsets into ranges. For example, 3, 4 and 7 give 3..5 and 7..8.
+pub(crate) fn runs(offsets: &[Offset]) -> impl Iterator<Item = Range<Offset>> {
+    offsets.chunk_by(|a, b| a.next() == *b).map(|run| run[0]..run[run.len() - 1].next())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -30,8 +30,11 @@ impl QueueSession {
         })
     }
 
-    /// Appends messages to a queue. On return, they are durable. Returns the next token if the request has one.
-    pub fn put(&self, request: v1::PutMessagesRequest) -> BoxFuture<'_, Result<Option<u64>, BrokerError>> {
+    /// Appends messages to a queue. On return, they are durable.
+    pub fn put(
+        &self,
+        request: v1::PutMessagesRequest,
+    ) -> BoxFuture<'_, Result<v1::PutMessagesResponse, BrokerError>> {
         Box::pin(async move {
             let is_reply = request.queue.starts_with(REPLY_ADDRESS_PREFIX);
             match is_reply {
@@ -41,22 +44,25 @@ impl QueueSession {
             }
             self.session.count_or_reject(prost::Message::encoded_len(&request))?;
             if is_reply {
-                return self.reply(request).await.map(|()| None);
+                return self.reply(request).await.map(|()| v1::PutMessagesResponse::default());
             }
             let stamp = stamp_of(&request)?;
             let queue = self.find_existing(to::Produce, &request.queue).await.map_err(broker_error)?;
-            QueueTopic::from(queue.clone()).check_writable()?;
+            let topic = QueueTopic::from(queue.clone());
+            topic.check_writable()?;
             if request.messages.is_empty() {
                 return Err(BrokerError::invalid_request(
                     "the request has no messages; it must have at least one",
                 ));
             }
-            let next_token = stamp.map(|_| request.token + 1);
-            match request.delay_ms {
-                0 => self.put_now(&queue, request, stamp).await?,
-                _ => self.put_delayed(&queue, request, stamp).await?,
+            let token = stamp.map(|_| request.token + 1);
+            if request.delay_ms > 0 {
+                self.put_delayed(&queue, request, stamp).await?;
+                return Ok(v1::PutMessagesResponse { token, leader: None });
             }
-            Ok(next_token)
+            self.put_now(&queue, request, stamp).await?;
+            let leader = self.broker.partitions().known_leader(topic.name.as_str(), topic.partition);
+            Ok(v1::PutMessagesResponse { token, leader: leader.map(|(node, _)| node.0) })
         })
     }
 

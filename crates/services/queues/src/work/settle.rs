@@ -84,11 +84,15 @@ impl WorkQueue {
                 format!("the request has {} receipts, but must have 1 to {MESSAGES_MAX}", receipts.len());
             return Err(BrokerError::invalid_request(message));
         }
-        let leases = receipts.iter().map(|text| {
-            let Receipt { secret, offset, .. } = Receipt::read(text, self.topic.id)?;
-            Ok((offset, secret.lease_id(self.queues.rights().user())))
-        });
-        leases.collect()
+        let receipts = receipts.iter().map(|text| Receipt::read(text, self.topic.id));
+        let receipts = receipts.collect::<Result<Vec<_>, _>>()?;
+        let mut leases = Leases::with_capacity(receipts.len());
+        // An id costs a keyed hash, and the messages of one response have the same.
+        for same in receipts.chunk_by(|first, second| first.secret == second.secret) {
+            let id = same[0].secret.lease_id(self.queues.rights().user());
+            leases.extend(same.iter().map(|receipt| (receipt.offset, id)));
+        }
+        Ok(leases)
     }
 
     /// Returns the leases that had ended before, like the two functions below.

@@ -183,9 +183,11 @@ impl Take {
         let _memory = self.memory.count(selection.response.encoded_len());
         drop(reserved);
         self.settle_others(&mut selection).await?;
-        let leased = self.grant(&selection.chosen, secret).await?;
-        let mut response = selection.response;
-        response.messages.retain(|message| leased.contains(&Offset(message.offset)));
+        let coordinator = self.queue.calls().coordinator_of(&self.queue.group).await?;
+        let mut leased = self.grant(&selection.chosen, secret).await?;
+        leased.sort_unstable();
+        let mut response = v1::TakeResponse { coordinator: coordinator.0, ..selection.response };
+        response.messages.retain(|message| leased.binary_search(&Offset(message.offset)).is_ok());
         let repeated = response.messages.iter().filter(|message| message.is_redelivered).count();
         let counters = self.queue.queues.engine.counters_of(self.queue.grant.queue());
         counters.count_delivered(response.messages.len(), repeated);
@@ -287,7 +289,12 @@ impl Take {
         // A message that crashes its worker would otherwise take the same innocent ones along each time.
         let fresh = assigned.deliveries.iter().take_while(|delivery| delivery.returns == 0).count();
         for &delivery in assigned.deliveries.iter().take(fresh.max(self.messages_max as usize)) {
-            let record = match timeout_at(until, self.queue.ask_leader(log.read(delivery))).await {
+            // Most records have been read ahead, and need no watch on the leader.
+            let read = match log.find(&delivery) {
+                Some(recent) => Ok(Ok(Some(recent))),
+                None => timeout_at(until, self.queue.ask_leader(log.read(delivery))).await,
+            };
+            let record = match read {
                 Ok(read) => read?,
                 Err(_) if delivery == assigned.deliveries[0] => return Err(read_timed_out()),
                 Err(_) => break,

@@ -16,7 +16,7 @@ use crate::decision::Decision;
 use crate::error::GroupsError;
 use crate::ids::GroupName;
 use crate::share::{
-    Dispatcher, Lease, LeaseAction, LeaseGrant, LeaseId, LeaseUpdate, LedgerChange, Outcome, ShareJoin,
+    Dispatcher, Lease, LeaseAction, LeaseGrant, LeaseId, LeaseUpdate, LedgerChange, Outcome, ShareJoin, runs,
 };
 use crate::time::Now;
 use crate::topics::TopicCatalog;
@@ -158,9 +158,7 @@ impl DecisionBuilder<'_> {
         dispatcher.end_leases(partition, &offsets, self.now.uptime);
         match outcome {
             Outcome::Finished => {
-                let runs = offsets.chunk_by(|a, b| a.next() == *b);
-                let ranges = runs.map(|run| run[0]..run[run.len() - 1].next()).collect();
-                self.log_share(group, partition, LedgerChange::Finished(ranges));
+                self.log_share(group, partition, LedgerChange::Finished(runs(&offsets).collect()));
             }
             Outcome::Stranded(death) => self.strand(group, partition, offsets, death),
             Outcome::Unseen => {

@@ -8,7 +8,7 @@ use highwater_types::{Offset, PartitionId};
 use super::Dispatcher;
 use super::deliveries::Deliveries;
 use crate::ids::MemberId;
-use crate::share::Ledger;
+use crate::share::{Ledger, runs};
 use crate::time::Uptime;
 
 /// Not the id of the worker, so that no late request of its node can release a leased record.
@@ -17,9 +17,7 @@ pub(super) const LEASE_HOLDER: &str = "leases";
 impl Dispatcher {
     /// Holds records until a time, in place of whoever holds them now.
     pub(crate) fn lease(&mut self, partition: PartitionId, ledger: &Ledger, offsets: &[Offset], until: Uptime) {
-        for offset in offsets {
-            self.release(partition, [*offset..offset.next()], None);
-        }
+        self.release(partition, runs(offsets), None);
         if let Some(deliveries) = self.partitions.get_mut(&partition) {
             deliveries.hold_leased(ledger, offsets.iter().copied());
             offsets.iter().for_each(|offset| deliveries.lease_ends.set(*offset, until));
@@ -29,9 +27,7 @@ impl Dispatcher {
     /// Releases leased records. This counts as a use of the group.
     pub(crate) fn end_leases(&mut self, partition: PartitionId, offsets: &[Offset], now: Uptime) {
         self.used_at = Some(now);
-        for offset in offsets {
-            self.release(partition, [*offset..offset.next()], None);
-        }
+        self.release(partition, runs(offsets), None);
     }
 
     /// Returns when a lease expires, or `None` if this coordinator has not begun to count its time.
