@@ -5,6 +5,7 @@ package highwater
 import (
 	"context"
 	"iter"
+	"sync"
 
 	pb "highwater/v1"
 )
@@ -52,6 +53,8 @@ func (c *Client) ReadPages(ctx context.Context, topic string, options ReadOption
 	return c.readPages(ctx, topic, options, 0)
 }
 
+// readPages fetches a page ahead of the caller. It begins that with the second one, because many callers want only the
+// first.
 func (c *Client) readPages(ctx context.Context, topic string, options ReadOptions, size uint32) iter.Seq2[Page, error] {
 	return func(yield func(Page, error) bool) {
 		request := &pb.ReadRequest{
@@ -62,22 +65,36 @@ func (c *Client) readPages(ctx context.Context, topic string, options ReadOption
 		if options.Follow {
 			over.timeout = forever
 		}
-		for {
-			records, response, err := nextPage(ctx, over, request)
-			if err != nil {
-				yield(Page{}, err)
-				return
-			}
-			isLast := response.IsAtEnd && !options.Follow
-			if len(records) > 0 || isLast {
-				if !yield(Page{records, response.Cursor}, nil) || isLast {
-					return
-				}
-			}
+		var ahead sync.WaitGroup
+		defer ahead.Wait()
+		fetching, stop := context.WithCancel(ctx)
+		defer stop()
+		// These belong to fetch while it runs.
+		var next Page
+		var isLast bool
+		var err error
+		fetch := func() {
+			var response *pb.ReadResponse
+			next.Records, response, err = nextPage(fetching, over, request)
+			next.Cursor, isLast = response.GetCursor(), response.GetIsAtEnd() && !options.Follow
 			if options.Follow {
 				request.WaitMs = readWaitMs
 			}
 		}
+		fetch()
+		for isFirst := true; err == nil && !isLast; isFirst = false {
+			current := next
+			if !isFirst {
+				ahead.Go(fetch)
+			}
+			if len(current.Records) > 0 && !yield(current, nil) {
+				return
+			}
+			if ahead.Wait(); isFirst {
+				fetch()
+			}
+		}
+		yield(next, err)
 	}
 }
 

@@ -55,7 +55,8 @@ export class Putter {
         if (line.inFlight === IN_FLIGHT_MAX) {
             const isStored = Promise.withResolvers<boolean>();
             line.waiting.push({ message, deadline, signal, isStored });
-            if (!(await abortable(isStored.promise, signal))) await this.#request(line, [message], deadline, { signal });
+            if (!(await abortable(isStored.promise, signal)))
+                await this.#request(line, [message], deadline, { signal });
             return;
         }
         line.inFlight++;
@@ -101,7 +102,11 @@ export class Putter {
 
     async #request({ name, to }: Line, messages: NewMessage[], deadline: number, attempts: Attempts): Promise<void> {
         const { initQueueWriter, putMessages } = QueueService.method;
-        const inTime = () => ({ ...attempts, nodeId: this.#leaders.get(name), timeoutMs: deadline - performance.now() });
+        const inTime = () => ({
+            ...attempts,
+            nodeId: this.#leaders.get(name),
+            timeoutMs: deadline - performance.now(),
+        });
         const token = this.#tokens.pop() ?? (await this.#nodes.call(initQueueWriter, to, inTime())).token;
         const response = await this.#nodes.call(putMessages, { ...to, messages, token }, inTime());
         if (response.token) this.#tokens.push(response.token);

@@ -1,5 +1,6 @@
 // Reads without a group: a topic, the history of a key, or the changes of many keys.
 
+import { setImmediate } from "node:timers/promises";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { MESSAGE_BYTES_MAX } from "./connections.js";
 import { fromDetail, Unavailable } from "./errors.js";
@@ -55,7 +56,11 @@ export interface History {
     readonly version?: string;
 }
 
-/** @internal */
+/**
+ * Fetches a page ahead of the caller. It begins that with the second one, because many callers want only the first.
+ *
+ * @internal
+ */
 export async function* pages(
     nodes: Nodes,
     topic: string,
@@ -64,19 +69,31 @@ export async function* pages(
 ): AsyncGenerator<Page, void> {
     const { start, cursor, partitions = [], follow, signal } = options;
     const request: Request = { topic, start: startPosition(start), cursor, partitions: [...partitions], maxRecords };
+    const reading = new AbortController();
+    const forget = onAbort([signal], (reason) => reading.abort(reason));
+    const fetch = () => nextPage(nodes, request, { timeoutMs: follow ? Infinity : undefined, signal: reading.signal });
+    let ahead: Promise<Decoded<ReadResponse>> | undefined;
     try {
-        for (let isLast = false; !isLast; request.waitMs = follow ? WAIT_MS : 0) {
-            const page = await nextPage(nodes, request, {
-                timeoutMs: follow ? Infinity : undefined,
-                signal,
-            });
+        for (let isFirst = true, isLast = false; !isLast; isFirst = false) {
+            signal?.throwIfAborted();
+            const page = await (ahead ?? fetch());
             const { response } = page;
-            const records = page.records();
             isLast = response.isAtEnd && !follow;
+            request.waitMs = follow ? WAIT_MS : 0;
+            if (!isFirst && !isLast) {
+                // The error of a page that nobody asks for is no unhandled rejection.
+                (ahead = fetch()).catch(() => {});
+                // gRPC sends the request in the event loop's next round.
+                await setImmediate();
+            }
+            const records = page.records();
             if (records.length || isLast) yield { records, cursor: response.cursor };
         }
     } catch (error) {
         if (!(follow && signal?.aborted)) throw error;
+    } finally {
+        forget();
+        reading.abort();
     }
 }
 

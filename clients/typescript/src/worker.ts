@@ -202,7 +202,11 @@ export class Worker {
         for (const receipt of receipts) this.#leased.set(receipt, false);
         try {
             const timeoutMs = Math.min(this.#options.leaseMs, SETTLE_MS_MAX);
-            await this.#nodes.call(settle, { ...this.#queue, receipts, ...outcome }, { timeoutMs, nodeId: this.#coordinator });
+            await this.#nodes.call(
+                settle,
+                { ...this.#queue, receipts, ...outcome },
+                { timeoutMs, nodeId: this.#coordinator },
+            );
         } catch (error) {
             this.#nodes.warn(
                 `${receipts.length} handled messages of queue ${this.#queue.queue} may come again: ${error}`,

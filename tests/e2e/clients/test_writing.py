@@ -125,3 +125,11 @@ def test_typescript_checks_an_ip_address_against_the_certificate(tmp_path, all_c
         environment = {"HIGHWATER_PROFILE": tmp_path / "highwater-secrets/admin.toml", "HIGHWATER_SERVER": other_address}
         kind, message = drive(cluster, "typescript", "read", "orders", 0, environment=environment).error()
         assert kind == "Unavailable" and "ERR_TLS_CERT_ALTNAME_INVALID" in message
+
+
+def test_a_read_of_many_pages_returns_each_record_once_and_in_order(node, packages, drive):
+    lines = numbered(35_000, keys=16)
+    node.create_topic("many-pages", 3)
+    node.run("produce many-pages", "--key-separator= ", input="".join(f"{key} {value}\n" for key, value in lines))
+    for client in packages:
+        assert_once_and_in_order(drive(node, client, "read", "many-pages", 0).finish().lines("record"), lines)

@@ -3,6 +3,7 @@
 import asyncio
 import math
 from collections.abc import AsyncGenerator
+from itertools import count
 from time import monotonic
 
 from . import v1
@@ -22,21 +23,35 @@ def key_request(topic: str, key: bytes, only_latest: bool) -> v1.ReadRequest:
 
 
 async def pages(nodes: Nodes, request: v1.ReadRequest, follow: bool) -> AsyncGenerator[Page, None]:
-    while True:
-        records, response = await _next_page(nodes, request, math.inf if follow else None)
-        is_last = response.is_at_end and not follow
-        if records or is_last:
-            yield Page(records, response.cursor)
-        if is_last:
-            return
-        request.wait_ms = _WAIT_MS if follow else 0
+    """Fetches a page ahead of the caller. It begins that with the second one, because many callers want only the first."""
+    timeout = math.inf if follow else None
+    ahead: asyncio.Task[Decoded[v1.ReadResponse]] | None = None
+    try:
+        for number in count():
+            page = await (ahead or _next_page(nodes, request, timeout))
+            is_last = page.response.is_at_end and not follow
+            request.wait_ms = _WAIT_MS if follow else 0
+            if number and not is_last:
+                ahead = asyncio.create_task(_next_page(nodes, request, timeout), eager_start=True)
+                # The error of a page that nobody asks for is worth no warning.
+                ahead.add_done_callback(lambda task: task.cancelled() or task.exception())
+                # gRPC sends the request in the loop's next round.
+                await asyncio.sleep(0)
+            if page.count or is_last:
+                yield Page(list(page.records()), page.response.cursor)
+            if is_last:
+                return
+    finally:
+        if ahead:
+            ahead.cancel()
 
 
 async def history(nodes: Nodes, request: v1.ReadRequest, earlier: list[Record]) -> History:
     records, deadline = list(earlier), monotonic() + nodes.timeout
     while True:
-        page, response = await _next_page(nodes, request, None)
-        for record in page:
+        page = await _next_page(nodes, request, None)
+        response = page.response
+        for record in page.records():
             if record.is_erasure:
                 records.clear()
             else:
@@ -60,7 +75,7 @@ async def watch(nodes: Nodes, requests: list[v1.ReadRequest]) -> AsyncGenerator[
         request.wait_ms = _WATCH_WAIT_MS
         try:
             while True:
-                if records := (await _next_page(nodes, request, math.inf))[0]:
+                if records := list((await _next_page(nodes, request, math.inf)).records()):
                     await changes.put(records)
         except Exception as error:
             await changes.put(error)
@@ -77,13 +92,12 @@ async def watch(nodes: Nodes, requests: list[v1.ReadRequest]) -> AsyncGenerator[
             task.cancel()
 
 
-async def _next_page(nodes: Nodes, request: v1.ReadRequest, timeout: float | None) -> tuple[list[Record], v1.ReadResponse]:
+async def _next_page(nodes: Nodes, request: v1.ReadRequest, timeout: float | None) -> Decoded[v1.ReadResponse]:
     """Moves the request's cursor."""
     request.max_message_bytes = MESSAGE_BYTES_MAX
     page = Decoded(v1.ReadResponse, await nodes.call_for_bytes(request, timeout=timeout), [request.topic])
-    response = page.response
-    for detail in response.errors:
+    for detail in page.response.errors:
         if not detail.retriable:
             raise from_detail(detail)
-    request.cursor = response.cursor
-    return list(page.records()), response
+    request.cursor = page.response.cursor
+    return page

@@ -36,8 +36,9 @@ impl RecordService for Api {
     async fn read(&self, request: Request<v1::ReadRequest>) -> Result<Response<v1::ReadResponse>, Status> {
         record_topic(&request.get_ref().topic);
         let (session, connection) = (self.read_session(&request), ConnectionInfo::of(&request));
-        let page = self.unless_stopping(session.read(request.into_inner())).await.map_err(status)?;
-        Ok(self.counted_response(page, EncodedFields::default(), connection.as_ref()))
+        let (page, records) =
+            self.unless_stopping(session.read_encoded(request.into_inner())).await.map_err(status)?;
+        Ok(self.counted_response(page, records, connection.as_ref()))
     }
 
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {

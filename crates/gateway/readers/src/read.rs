@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, StartAt};
-use highwater_proto::v1;
+use highwater_proto::{EncodedFields, v1};
 use highwater_types::ErrorCode;
 use highwater_types::limits::ELECTION_PATIENCE;
 use prost::Message as _;
@@ -41,15 +41,28 @@ const CURSOR_BYTES: usize = 128;
 /// Most that a partition takes in the cursor and in `next_offsets`.
 const POSITION_BYTES: usize = 48;
 
+/// A response, and records that belong in front of its own.
+type Read = (v1::ReadResponse, EncodedFields);
+
 impl ReadSession {
     /// Reads a page of a topic. The caller must count the response toward the outbound budget. Cancel-safe.
     pub fn read(&self, request: v1::ReadRequest) -> BoxFuture<'_, Result<v1::ReadResponse, BrokerError>> {
+        Box::pin(async move { Ok(self.read_as(request, false).await?.0) })
+    }
+
+    /// Like [`ReadSession::read`], but builds no struct for each record. The caller must send both parts of the result
+    /// as one message.
+    pub fn read_encoded(&self, request: v1::ReadRequest) -> BoxFuture<'_, Result<Read, BrokerError>> {
+        self.read_as(request, true)
+    }
+
+    fn read_as(&self, request: v1::ReadRequest, is_encoded: bool) -> BoxFuture<'_, Result<Read, BrokerError>> {
         Box::pin(async move {
             self.rights().require(to::Consume, &request.topic)?;
             let waits_until = Instant::now() + wait_time(request.wait_ms)?;
             let (mut reader, mut patience) = (None, None);
             loop {
-                let error = match self.try_read(&request, &mut reader, waits_until).await {
+                let error = match self.try_read(&request, is_encoded, &mut reader, waits_until).await {
                     Err(error) if may_pass(&error) => error,
                     outcome => return outcome,
                 };
@@ -67,12 +80,13 @@ impl ReadSession {
     async fn try_read(
         &self,
         request: &v1::ReadRequest,
+        is_encoded: bool,
         kept: &mut Option<TopicReader>,
         waits_until: Instant,
-    ) -> Result<v1::ReadResponse, BrokerError> {
+    ) -> Result<Read, BrokerError> {
         let reader = match kept.take() {
             Some(reader) => reader,
-            None => self.open_reader(request).await?,
+            None => self.open_reader(request).await?.encoded(is_encoded),
         };
         let reader = kept.insert(reader);
         let limit = PageLimit::of(request.max_message_bytes);
@@ -90,8 +104,8 @@ impl ReadSession {
             held_back: page.held_back,
             only_key: reader.key().is_some(),
         };
-        response.errors = limit.errors_that_fit(page.errors, || response.encoded_len());
-        Ok(response)
+        response.errors = limit.errors_that_fit(page.errors, || response.encoded_len() + page.encoded.size_bytes());
+        Ok((response, page.encoded))
     }
 
     async fn open_reader(&self, request: &v1::ReadRequest) -> Result<TopicReader, BrokerError> {

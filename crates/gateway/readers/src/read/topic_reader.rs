@@ -130,6 +130,12 @@ impl TopicReader {
         })
     }
 
+    /// Sets whether pages have `encoded` instead of `records`. Those of a key never do.
+    pub(super) fn encoded(mut self, is_encoded: bool) -> Self {
+        self.pages.is_encoded = is_encoded;
+        self
+    }
+
     /// Checks that the topic is still the same, and adds its new partitions.
     pub fn refresh(&mut self) -> BoxFuture<'_, Result<(), BrokerError>> {
         let last = self.pages.positions.iter().map(|at| at.partition).max().unwrap_or(0);
