@@ -6,7 +6,7 @@ use std::time::Duration;
 use highwater_records::Compression;
 use highwater_types::limits::BATCH_BYTES_MAX;
 
-use crate::config::bound;
+use crate::config::{bound, require_positive};
 use crate::error::ClientError;
 use crate::producer::key_partitioner::{KeyPartitioner, Partitioner};
 
@@ -14,7 +14,7 @@ use crate::producer::key_partitioner::{KeyPartitioner, Partitioner};
 #[derive(Debug, Clone)]
 pub struct ProducerConfig {
     /// Size in bytes (before compression) at which a batch is sent. Capped by the topic's
-    /// `max.message.bytes`. A single record may be larger.
+    /// `max.message.bytes`, and by a quarter of `buffer_bytes`. A single record may be larger.
     pub batch_bytes: usize,
     /// How long a batch waits for more records before it is sent. It waits longer only while its partition
     /// has the maximum number of batches in flight.
@@ -39,7 +39,8 @@ pub struct ProducerConfig {
 impl Default for ProducerConfig {
     fn default() -> Self {
         Self {
-            batch_bytes: 64 << 10,
+            // A partition has five batches in flight. With 64 KiB, it would take half as many records.
+            batch_bytes: 1_000_000,
             linger: Duration::from_millis(5),
             delivery_timeout: Duration::from_secs(120),
             buffer_bytes: 32 << 20,
@@ -58,21 +59,14 @@ impl ProducerConfig {
     }
 
     pub(crate) fn check(&self) -> Result<(), ClientError> {
-        let too_small = |name, value: usize, min: usize| {
-            let wide = |number| u64::try_from(number).unwrap_or(u64::MAX);
-            Err(ClientError::InvalidSetting { name, value: wide(value), min: wide(min) })
-        };
-        if self.batch_bytes == 0 {
-            return too_small("batch_bytes", 0, 1);
-        }
-        if self.buffer_bytes < self.batch_bytes {
-            return too_small("buffer_bytes", self.buffer_bytes, self.batch_bytes);
-        }
-        Ok(())
+        require_positive([
+            ("batch_bytes", self.batch_bytes as u128),
+            ("buffer_bytes", self.buffer_bytes as u128),
+        ])
     }
 
-    /// Returns the size at which a batch is full.
+    /// Returns the size at which a batch is full. The next ones need room in the buffer while it is in flight.
     pub(crate) fn fill_bytes(&self) -> usize {
-        self.batch_bytes.min(BATCH_BYTES_MAX)
+        self.batch_bytes.min(self.buffer_bytes.div_ceil(4)).min(BATCH_BYTES_MAX)
     }
 }
