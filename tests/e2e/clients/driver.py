@@ -4,7 +4,8 @@ import itertools
 import os
 import shutil
 import signal
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 
@@ -82,6 +83,14 @@ class Driver:
         """Ends the input, and waits for a successful end."""
         self._program.finish()
         return self
+
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        os.kill(self._program.pid, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.kill(self._program.pid, signal.SIGCONT)
 
     def signal_to_stop(self) -> None:
         os.kill(self._program.pid, signal.SIGTERM)
