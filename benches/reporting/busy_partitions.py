@@ -1,6 +1,8 @@
 """Workloads with small batches for many partitions, in which the cost of one log entry decides."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from copy import copy
 
 from .latency_chart import PARTITIONS, PERCENTILES, SYSTEMS
 from .measurement import SIZES, Turns, heading, kafka_load, latency, queue_load, row, topic_in, warmed_up
@@ -12,14 +14,12 @@ WORKLOADS = [(100, 100), (100, 1024), (1, 1024)]
 MANY_PARTITIONS = [(1000, 100), (1000, 1024)]
 # A burst of 5 s fits into the page cache, so Kafka does not touch the disk during it.
 SUSTAINED = ["-for=13s", "-lead-in=3s"]
-# Who syncs, with the settings of Highwater's topic and of Kafka's. By default, only Highwater does.
-DURABILITY = {"Highwater": [], "both": ["durability=fsync", "flush.messages=1"], "neither": ["durability=memory"]}
-# Who syncs, the producers, the partitions, and the size of a value.
-SUSTAINED_WORKLOADS = [
-    *(("Highwater", 1, *workload) for workload in sorted([*WORKLOADS, MANY_PARTITIONS[0]])),
-    ("Highwater", 50, 100, 1024),
-    *((syncing, 1, partitions, 1024) for syncing in ["both", "neither"] for partitions in [1, 100]),
-]
+# The topics that take turns: the place of a cluster, and a setting. The first two have the defaults.
+TOPICS = [(0, ""), (1, ""), (1, "flush.messages=1"), (0, "durability=memory")]
+# Who syncs, and the places of Highwater's topic and of Kafka's. Rows with the same topic thus have the same figure.
+PAIRS = {"Highwater": (0, 1), "both": (0, 2), "neither": (3, 1)}
+# The producers, the partitions, the size of a value, and how many of the topics take turns.
+SUSTAINED_WORKLOADS = [(1, 1, 1024, 4), (1, 100, 1024, 4), (1, 100, 100, 2), (1, 1000, 100, 2), (50, 100, 1024, 2)]
 FANOUT_QUEUES = 200
 BACKLOG_RECORDS, TURN_SECONDS = 1_000_000, 8
 RATES = [1_000, 10_000, 20_000, 40_000, 60_000]
@@ -29,10 +29,26 @@ def busy_partitions(servers: Servers, rounds: int) -> Iterator[str]:
     clusters = warm_clusters(servers)
     names = ["who syncs", "producers", "partitions", "values", "records/s", "to Kafka", "CPU time to Kafka"]
     yield heading(*names, "CPU µs: nodes, load generator")
-    for syncing, producers, partitions, size in SUSTAINED_WORKLOADS:
-        options = ["-size", size, "-producers", producers, *SUSTAINED]
-        turns = measured(clusters, rounds, partitions, *options, settings=DURABILITY[syncing])
-        yield row(syncing, producers, *rates(partitions, size, turns), f"{turns.ours('cpu_us')}, {turns.ours('client_us')}")
+    for producers, partitions, size, count in SUSTAINED_WORKLOADS:
+        topics = [(clusters[place], setting) for place, setting in TOPICS[:count]]
+        turns = with_settings(topics, rounds, partitions, "-size", size, "-producers", producers, *SUSTAINED)
+        for syncing, (own, other) in PAIRS.items():
+            if max(own, other) < count:
+                ratios = [turns.ratio(figure, other, own) for figure in ["rate", "cpu_us"]]
+                times = f"{turns.median(own, 'cpu_us')}, {turns.median(own, 'client_us')}"
+                yield row(syncing, producers, f"{partitions:,}", f"{SIZES[size]} of JSON", turns.median(own, "rate"), *ratios, times)
+
+
+def with_settings(topics: Sequence[tuple[Cluster, str]], rounds: int, partitions: int, *options: object) -> Turns:
+    """Lets new topics take turns, each in its cluster and with its setting."""
+    # A copy of its cluster stands for each topic.
+    sides = [copy(cluster) for cluster, _ in topics]
+    with ExitStack() as stack:
+        names = {id(side): stack.enter_context(topic_in([side], partitions)) for side in sides}
+        for side, (_, setting) in zip(sides, topics):
+            if setting:
+                kafka_load(names[id(side)], side, "-set", setting)
+        return Turns(sides, lambda side: kafka_load(names[id(side)], side, *options), rounds)
 
 
 def latencies(servers: Servers, rounds: int) -> Iterator[str]:
@@ -64,11 +80,8 @@ def bursts(servers: Servers, rounds: int) -> Iterator[str]:
     yield from latency("at 1,000 records/s over 100 partitions", others, steady)
 
 
-def measured(clusters: list[Cluster], rounds: int, partitions: int, *options: object, settings: Sequence[str] = ()) -> Turns:
-    """`settings` has a setting for the topic of each of the first clusters."""
+def measured(clusters: list[Cluster], rounds: int, partitions: int, *options: object) -> Turns:
     with topic_in(clusters, partitions) as topic:
-        for cluster, setting in zip(clusters, settings):
-            kafka_load(topic, cluster, "-set", setting)
         return Turns(clusters, lambda cluster: kafka_load(topic, cluster, *options), rounds)
 
 

@@ -43,8 +43,8 @@ class Turns:
     def median(self, place: int, figure: str, digits: int = 2) -> str:
         return rounded(median(turn[place][figure] for turn in self._rounds), digits)
 
-    def ratio(self, figure: str, other: int = 1) -> str:
-        return spread([turn[0][figure] / turn[other][figure] for turn in self._rounds])
+    def ratio(self, figure: str, other: int = 1, own: int = 0) -> str:
+        return spread([turn[own][figure] / turn[other][figure] for turn in self._rounds])
 
     def ratios(self, figure: str) -> list[str]:
         """Returns the ratio to each of the other clusters."""

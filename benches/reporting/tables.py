@@ -29,7 +29,8 @@ from .memory_limit import memory_limit
 from .move import move
 from .node_replacement import node_replacement
 from .ordered_queues import ordered_queues
-from .packages import package_queues, packages
+from .other_ways import other_ways
+from .packages import package_queues, packages, packages_beside_kafka
 from .poll_backlog import poll_backlog
 from .round_trip import round_trip
 from .schemas import schemas
@@ -111,15 +112,15 @@ TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
     "busy-partitions": busy_partitions, "bursts": bursts, "latency": latencies, "fanout": fanout,
     "nats": nats, "queues": queues, "idle-queues": idle_queues, "compaction": compaction, "bucket": bucket,
     "bucket-requests": bucket_requests, "memory-limit": memory_limit, "limited-disks": limited_disks,
-    "grpc": grpc_stubs, "python": python_package, "limited-disks-zstd": compressed,
+    "grpc": grpc_stubs, "python": python_package, "limited-disks-zstd": compressed, "packages-beside-kafka": packages_beside_kafka,
 }
 WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "schemas": schemas,
     "ordered-queues": ordered_queues, "many-queues": many_queues, "growth": growth, "disturbances": disturbances,
     "idle-clients": idle_clients, "serial-stage": serial_stage, "large-cluster": large_cluster, "churn": churn,
     "keys": keys, "poll-backlog": poll_backlog, "move": move, "tls": tls, "failover": failover, "idle-partitions": idle_partitions,
-    "baseline": beside_baseline, "packages": packages, "package-queues": package_queues,
+    "baseline": beside_baseline, "packages": packages, "package-queues": package_queues, "other-ways": other_ways,
 }
 # These take as long as all others together.
 ONLY_BY_NAME = {"large-cluster", "churn"}
-NEED_CLIENT_LOAD = {"baseline", "nats", "tls", "failover", "idle-partitions"}
+NEED_CLIENT_LOAD = {"baseline", "nats", "tls", "failover", "idle-partitions", "other-ways"}

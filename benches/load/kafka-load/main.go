@@ -157,7 +157,10 @@ func fillTopic() {
 	check(producer.Flush(ctx))
 	if *rate > 0 {
 		report(latencies, len(latencies), time.Since(began))
+		return
 	}
+	records := float64(*fill)
+	check(json.NewEncoder(os.Stdout).Encode(map[string]float64{"records": records, "rate": records / time.Since(began).Seconds()}))
 }
 
 // measure ends when the group has read every record, so the rate is that of the slower side.

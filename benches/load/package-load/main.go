@@ -112,7 +112,11 @@ func write(writer client, length time.Duration) (sent int) {
 	return sent
 }
 
+// note skips the empty records with which the topic's leaders were awaited.
 func (t *tally) note(value []byte) {
+	if len(value) == 0 {
+		return
+	}
 	t.Lock()
 	defer t.Unlock()
 	t.records++
