@@ -3,6 +3,7 @@
 // While its handlers are quick, it takes further messages along, because a Take costs more than they do. It gives those
 // back that have not had their turn soon. A runner passes one message after another to the handler, until none waits.
 
+import { setImmediate } from "node:timers/promises";
 import { inspect } from "node:util";
 import { MESSAGE_BYTES_MAX, view } from "./connections.js";
 import { Reject } from "./errors.js";
@@ -69,6 +70,8 @@ export class Worker {
     #isFinishing = false;
     #extra: LeasedMessage[] = [];
     #taken = 0;
+    /** A Take that runs while the handlers work on the messages of the one before it. */
+    #ahead?: Promise<LeasedMessage[]>;
     #handlerMs = EXTRA_WORK_MS;
     #samples = 0;
     /** The node that keeps the leases. */
@@ -94,7 +97,7 @@ export class Worker {
         try {
             while (!this.#stop.isSet) {
                 const messages = await this.#take(concurrency - runners.size);
-                if (this.#taken > messages.length) {
+                if (this.#taken > messages.length || this.#ahead) {
                     clearTimeout(timer);
                     timer = setTimeout(() => this.#releaseExtra(), EXTRA_WAIT_MS);
                 }
@@ -120,13 +123,36 @@ export class Worker {
 
     /** Returns the first message of each new runner. */
     async #take(count: number): Promise<LeasedMessage[]> {
-        const { concurrency, leaseMs } = this.#options;
-        const quick = concurrency * (Math.ceil(EXTRA_WORK_MS / Math.max(this.#handlerMs, 0.001)) - 1);
+        const ahead = this.#ahead;
+        this.#ahead = undefined;
+        const messages = await (ahead ?? this.#request(count));
+        this.#taken = messages.length;
+        this.#extra.push(...messages.slice(count));
+        // Only if the queue has a backlog, and the messages of two calls are still little work.
+        if (
+            messages.length === TAKE_MESSAGES_MAX &&
+            this.#quickMessages() >= 2 * TAKE_MESSAGES_MAX &&
+            !this.#stop.isSet
+        ) {
+            // Its error reaches the loop with the next take.
+            (this.#ahead = this.#request(1)).catch(() => {});
+            // gRPC sends the request in the event loop's next round.
+            await setImmediate();
+        }
+        return messages.slice(0, count);
+    }
+
+    /** Returns how many messages may wait for the handlers. */
+    #quickMessages(): number {
+        return this.#options.concurrency * (Math.ceil(EXTRA_WORK_MS / Math.max(this.#handlerMs, 0.001)) - 1);
+    }
+
+    async #request(count: number): Promise<LeasedMessage[]> {
         const request = {
             ...this.#queue,
             maxMessages: Math.min(count, TAKE_MESSAGES_MAX),
-            extraMessages: Math.min(quick, EXTRA_GROWTH * this.#taken, TAKE_MESSAGES_MAX),
-            leaseMs,
+            extraMessages: Math.min(this.#quickMessages(), EXTRA_GROWTH * this.#taken, TAKE_MESSAGES_MAX),
+            leaseMs: this.#options.leaseMs,
             waitMs: TAKE_WAIT_MS,
             maxMessageBytes: MESSAGE_BYTES_MAX,
         };
@@ -137,20 +163,25 @@ export class Worker {
         this.#coordinator = this.#nodes.rack ? undefined : taken?.coordinator;
         const messages = taken?.messages ?? [];
         for (const { receipt } of messages) this.#leased.set(receipt, true);
-        this.#taken = messages.length;
-        this.#extra.push(...messages.slice(count));
-        return messages.slice(0, count);
+        return messages;
     }
 
     #releaseExtra(): void {
-        if (!this.#extra.length) return;
-        this.#track(
-            this.#settle(
-                this.#extra.map(({ receipt }) => receipt),
-                { outcome: Outcome.RELEASE },
-            ),
-        );
-        [this.#extra, this.#taken] = [[], 0];
+        if (this.#ahead)
+            this.#track(
+                this.#ahead.then(
+                    (messages) => this.#release(messages),
+                    () => {},
+                ),
+            );
+        if (this.#extra.length) this.#track(this.#release(this.#extra));
+        if (this.#ahead || this.#extra.length) [this.#ahead, this.#extra, this.#taken] = [undefined, [], 0];
+    }
+
+    /** Never rejects. */
+    async #release(messages: LeasedMessage[]): Promise<void> {
+        const receipts = messages.map(({ receipt }) => receipt);
+        if (receipts.length) await this.#settle(receipts, { outcome: Outcome.RELEASE });
     }
 
     /** Never rejects. */

@@ -101,3 +101,16 @@ def test_a_quick_worker_that_stops_gives_its_extra_messages_back(cluster, packag
         second = drive(cluster, client, "work", queue, 3_600_000, 0)
         second.wait_for("worked", len(bodies) - len(done))
         assert sorted(done + second.terminate().lines("worked")) == sorted(bodies), client
+
+
+def test_a_quick_worker_that_stops_within_a_long_backlog_leaves_no_message_leased(cluster, packages, drive):
+    bodies = [(str(number),) for number in range(12_000)]
+    for client in packages:
+        cluster.run("queue create", queue := f"backlog-{client}")
+        cluster.run("queue put", queue, input="".join(f"{body}\n" for body, in bodies))
+        first = drive(cluster, client, "work", queue, 3_600_000, 0)
+        first.wait_for("worked", 3000)
+        done = first.terminate().lines("worked")
+        described = cluster.json("queue describe", queue)
+        assert (described["held"], described["waiting"]) == (0, len(bodies) - len(done)), client
+        assert sorted(done) == sorted(bodies[:len(done)]), client

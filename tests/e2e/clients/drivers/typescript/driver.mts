@@ -131,7 +131,8 @@ const roles: Record<string, (...words: string[]) => Promise<void>> = {
             const value = body.toString();
             if (value === "poison") throw new highwater.Reject("it is poison");
             if (value === "bad" || (value === "flaky" && attempt === 1)) throw new Handler("it is bad");
-            await setTimeout(Number(workMs));
+            // Even a timer of 0 ms would make it a slow handler.
+            if (Number(workMs)) await setTimeout(Number(workMs));
             say("worked", value);
         };
         await log.work(queue, handle, { attempts: 2, leaseMs: Number(leaseMs), stopOnSignals: true });
