@@ -35,6 +35,7 @@ type MultiplexRequest struct {
 	//	*MultiplexRequest_Cancel
 	//	*MultiplexRequest_Write
 	//	*MultiplexRequest_Read
+	//	*MultiplexRequest_Put
 	Call          isMultiplexRequest_Call `protobuf_oneof:"call"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -111,6 +112,15 @@ func (x *MultiplexRequest) GetRead() *ReadRequest {
 	return nil
 }
 
+func (x *MultiplexRequest) GetPut() *PutMessagesRequest {
+	if x != nil {
+		if x, ok := x.Call.(*MultiplexRequest_Put); ok {
+			return x.Put
+		}
+	}
+	return nil
+}
+
 type isMultiplexRequest_Call interface {
 	isMultiplexRequest_Call()
 }
@@ -130,11 +140,18 @@ type MultiplexRequest_Read struct {
 	Read *ReadRequest `protobuf:"bytes,5,opt,name=read,proto3,oneof"`
 }
 
+type MultiplexRequest_Put struct {
+	// See QueueService.PutMessages. Nodes before 0.7.0 answer with the status UNIMPLEMENTED.
+	Put *PutMessagesRequest `protobuf:"bytes,6,opt,name=put,proto3,oneof"`
+}
+
 func (*MultiplexRequest_Cancel) isMultiplexRequest_Call() {}
 
 func (*MultiplexRequest_Write) isMultiplexRequest_Call() {}
 
 func (*MultiplexRequest_Read) isMultiplexRequest_Call() {}
+
+func (*MultiplexRequest_Put) isMultiplexRequest_Call() {}
 
 // The end of a call.
 type MultiplexResponse struct {
@@ -150,6 +167,7 @@ type MultiplexResponse struct {
 	//	*MultiplexResponse_Error
 	//	*MultiplexResponse_Write
 	//	*MultiplexResponse_Read
+	//	*MultiplexResponse_Put
 	Outcome       isMultiplexResponse_Outcome `protobuf_oneof:"outcome"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -233,6 +251,15 @@ func (x *MultiplexResponse) GetRead() *ReadResponse {
 	return nil
 }
 
+func (x *MultiplexResponse) GetPut() *PutMessagesResponse {
+	if x != nil {
+		if x, ok := x.Outcome.(*MultiplexResponse_Put); ok {
+			return x.Put
+		}
+	}
+	return nil
+}
+
 type isMultiplexResponse_Outcome interface {
 	isMultiplexResponse_Outcome()
 }
@@ -252,30 +279,39 @@ type MultiplexResponse_Read struct {
 	Read *ReadResponse `protobuf:"bytes,5,opt,name=read,proto3,oneof"`
 }
 
+type MultiplexResponse_Put struct {
+	// Of a put.
+	Put *PutMessagesResponse `protobuf:"bytes,6,opt,name=put,proto3,oneof"`
+}
+
 func (*MultiplexResponse_Error) isMultiplexResponse_Outcome() {}
 
 func (*MultiplexResponse_Write) isMultiplexResponse_Outcome() {}
 
 func (*MultiplexResponse_Read) isMultiplexResponse_Outcome() {}
 
+func (*MultiplexResponse_Put) isMultiplexResponse_Outcome() {}
+
 var File_highwater_v1_multiplex_service_proto protoreflect.FileDescriptor
 
 const file_highwater_v1_multiplex_service_proto_rawDesc = "" +
 	"\n" +
-	"$highwater/v1/multiplex_service.proto\x12\fhighwater.v1\x1a\x19highwater/v1/errors.proto\x1a!highwater/v1/record_service.proto\"\xa9\x01\n" +
+	"$highwater/v1/multiplex_service.proto\x12\fhighwater.v1\x1a\x19highwater/v1/errors.proto\x1a highwater/v1/queue_service.proto\x1a!highwater/v1/record_service.proto\"\xdf\x01\n" +
 	"\x10MultiplexRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\x06cancel\x18\x02 \x01(\bH\x00R\x06cancel\x122\n" +
 	"\x05write\x18\x04 \x01(\v2\x1a.highwater.v1.WriteRequestH\x00R\x05write\x12/\n" +
-	"\x04read\x18\x05 \x01(\v2\x19.highwater.v1.ReadRequestH\x00R\x04readB\x06\n" +
-	"\x04call\"\xe9\x01\n" +
+	"\x04read\x18\x05 \x01(\v2\x19.highwater.v1.ReadRequestH\x00R\x04read\x124\n" +
+	"\x03put\x18\x06 \x01(\v2 .highwater.v1.PutMessagesRequestH\x00R\x03putB\x06\n" +
+	"\x04call\"\xa0\x02\n" +
 	"\x11MultiplexResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1f\n" +
 	"\vstatus_code\x18\x02 \x01(\x05R\n" +
 	"statusCode\x121\n" +
 	"\x05error\x18\x03 \x01(\v2\x19.highwater.v1.ErrorDetailH\x00R\x05error\x123\n" +
 	"\x05write\x18\x04 \x01(\v2\x1b.highwater.v1.WriteResponseH\x00R\x05write\x120\n" +
-	"\x04read\x18\x05 \x01(\v2\x1a.highwater.v1.ReadResponseH\x00R\x04readB\t\n" +
+	"\x04read\x18\x05 \x01(\v2\x1a.highwater.v1.ReadResponseH\x00R\x04read\x125\n" +
+	"\x03put\x18\x06 \x01(\v2!.highwater.v1.PutMessagesResponseH\x00R\x03putB\t\n" +
 	"\aoutcome2d\n" +
 	"\x10MultiplexService\x12P\n" +
 	"\tMultiplex\x12\x1e.highwater.v1.MultiplexRequest\x1a\x1f.highwater.v1.MultiplexResponse(\x010\x01B-\n" +
@@ -295,27 +331,31 @@ func file_highwater_v1_multiplex_service_proto_rawDescGZIP() []byte {
 
 var file_highwater_v1_multiplex_service_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_highwater_v1_multiplex_service_proto_goTypes = []any{
-	(*MultiplexRequest)(nil),  // 0: highwater.v1.MultiplexRequest
-	(*MultiplexResponse)(nil), // 1: highwater.v1.MultiplexResponse
-	(*WriteRequest)(nil),      // 2: highwater.v1.WriteRequest
-	(*ReadRequest)(nil),       // 3: highwater.v1.ReadRequest
-	(*ErrorDetail)(nil),       // 4: highwater.v1.ErrorDetail
-	(*WriteResponse)(nil),     // 5: highwater.v1.WriteResponse
-	(*ReadResponse)(nil),      // 6: highwater.v1.ReadResponse
+	(*MultiplexRequest)(nil),    // 0: highwater.v1.MultiplexRequest
+	(*MultiplexResponse)(nil),   // 1: highwater.v1.MultiplexResponse
+	(*WriteRequest)(nil),        // 2: highwater.v1.WriteRequest
+	(*ReadRequest)(nil),         // 3: highwater.v1.ReadRequest
+	(*PutMessagesRequest)(nil),  // 4: highwater.v1.PutMessagesRequest
+	(*ErrorDetail)(nil),         // 5: highwater.v1.ErrorDetail
+	(*WriteResponse)(nil),       // 6: highwater.v1.WriteResponse
+	(*ReadResponse)(nil),        // 7: highwater.v1.ReadResponse
+	(*PutMessagesResponse)(nil), // 8: highwater.v1.PutMessagesResponse
 }
 var file_highwater_v1_multiplex_service_proto_depIdxs = []int32{
 	2, // 0: highwater.v1.MultiplexRequest.write:type_name -> highwater.v1.WriteRequest
 	3, // 1: highwater.v1.MultiplexRequest.read:type_name -> highwater.v1.ReadRequest
-	4, // 2: highwater.v1.MultiplexResponse.error:type_name -> highwater.v1.ErrorDetail
-	5, // 3: highwater.v1.MultiplexResponse.write:type_name -> highwater.v1.WriteResponse
-	6, // 4: highwater.v1.MultiplexResponse.read:type_name -> highwater.v1.ReadResponse
-	0, // 5: highwater.v1.MultiplexService.Multiplex:input_type -> highwater.v1.MultiplexRequest
-	1, // 6: highwater.v1.MultiplexService.Multiplex:output_type -> highwater.v1.MultiplexResponse
-	6, // [6:7] is the sub-list for method output_type
-	5, // [5:6] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	4, // 2: highwater.v1.MultiplexRequest.put:type_name -> highwater.v1.PutMessagesRequest
+	5, // 3: highwater.v1.MultiplexResponse.error:type_name -> highwater.v1.ErrorDetail
+	6, // 4: highwater.v1.MultiplexResponse.write:type_name -> highwater.v1.WriteResponse
+	7, // 5: highwater.v1.MultiplexResponse.read:type_name -> highwater.v1.ReadResponse
+	8, // 6: highwater.v1.MultiplexResponse.put:type_name -> highwater.v1.PutMessagesResponse
+	0, // 7: highwater.v1.MultiplexService.Multiplex:input_type -> highwater.v1.MultiplexRequest
+	1, // 8: highwater.v1.MultiplexService.Multiplex:output_type -> highwater.v1.MultiplexResponse
+	8, // [8:9] is the sub-list for method output_type
+	7, // [7:8] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_highwater_v1_multiplex_service_proto_init() }
@@ -324,16 +364,19 @@ func file_highwater_v1_multiplex_service_proto_init() {
 		return
 	}
 	file_highwater_v1_errors_proto_init()
+	file_highwater_v1_queue_service_proto_init()
 	file_highwater_v1_record_service_proto_init()
 	file_highwater_v1_multiplex_service_proto_msgTypes[0].OneofWrappers = []any{
 		(*MultiplexRequest_Cancel)(nil),
 		(*MultiplexRequest_Write)(nil),
 		(*MultiplexRequest_Read)(nil),
+		(*MultiplexRequest_Put)(nil),
 	}
 	file_highwater_v1_multiplex_service_proto_msgTypes[1].OneofWrappers = []any{
 		(*MultiplexResponse_Error)(nil),
 		(*MultiplexResponse_Write)(nil),
 		(*MultiplexResponse_Read)(nil),
+		(*MultiplexResponse_Put)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

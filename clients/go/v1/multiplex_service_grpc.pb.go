@@ -31,7 +31,7 @@ const (
 // For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
 // they cost the client and the node less CPU time than by themselves.
 type MultiplexServiceClient interface {
-	// Executes each call as the RecordService does, and answers it when it ends. Calls run concurrently and in any
+	// Executes each call as its own service does, and answers it when it ends. Calls run concurrently and in any
 	// order, so send a write only after the answer to the one whose token it has.
 	//
 	// The node stops reading while more than 256 calls or 1 MiB of them are unanswered. A call has no deadline: cancel
@@ -68,7 +68,7 @@ type MultiplexService_MultiplexClient = grpc.BidiStreamingClient[MultiplexReques
 // For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
 // they cost the client and the node less CPU time than by themselves.
 type MultiplexServiceServer interface {
-	// Executes each call as the RecordService does, and answers it when it ends. Calls run concurrently and in any
+	// Executes each call as its own service does, and answers it when it ends. Calls run concurrently and in any
 	// order, so send a write only after the answer to the one whose token it has.
 	//
 	// The node stops reading while more than 256 calls or 1 MiB of them are unanswered. A call has no deadline: cancel

@@ -3,9 +3,18 @@
 import { setMaxListeners } from "node:events";
 import { Readable, type Duplex } from "node:stream";
 import type { DescMethod } from "@bufbuild/protobuf";
-import { Client, compressionAlgorithms, experimental, type ChannelOptions, type ServiceError } from "@grpc/grpc-js";
+import {
+    Client,
+    compressionAlgorithms,
+    experimental,
+    type ChannelOptions,
+    type ClientDuplexStream,
+    type ServiceError,
+} from "@grpc/grpc-js";
 import { Closed, fromStatus } from "./errors.js";
+import { Multiplexer } from "./multiplexer.js";
 import type { Profile } from "./profile.js";
+import { MultiplexService, QueueService } from "./v1.js";
 import { onAbort } from "./waiting.js";
 
 /** The node's own limit, so that no record is too large to be read. */
@@ -67,6 +76,7 @@ export class Connections {
     readonly #profile: Profile;
     readonly #options: ChannelOptions;
     readonly #clients = new Map<string, Client>();
+    readonly #multiplexers = new Map<string, Multiplexer>();
     readonly #closing = new AbortController();
     readonly closed: AbortSignal = this.#closing.signal;
 
@@ -82,11 +92,33 @@ export class Connections {
     /** Running calls fail with `Closed`. */
     close(): void {
         this.#closing.abort(new Closed("the client is closed"));
+        for (const multiplexer of this.#multiplexers.values()) multiplexer.close();
         for (const client of this.#clients.values()) client.close();
         this.#clients.clear();
     }
 
-    call(address: string, method: DescMethod, payload: Uint8Array, ms: number, signal?: AbortSignal): Promise<Buffer> {
+    async call(
+        address: string,
+        method: DescMethod,
+        payload: Uint8Array,
+        ms: number,
+        signal?: AbortSignal,
+    ): Promise<Buffer> {
+        if (method === QueueService.method.putMessages) {
+            signal?.throwIfAborted();
+            const response = await this.#multiplexerTo(address).put(payload, ms, [signal, this.closed]);
+            if (response) return response;
+        }
+        return this.#callByItself(address, method, payload, ms, signal);
+    }
+
+    #callByItself(
+        address: string,
+        method: DescMethod,
+        payload: Uint8Array,
+        ms: number,
+        signal?: AbortSignal,
+    ): Promise<Buffer> {
         return new Promise((resolve, reject) => {
             signal?.throwIfAborted();
             const [metadata, options] = [this.#profile.metadata(), { deadline: Date.now() + Math.ceil(ms) }];
@@ -116,7 +148,7 @@ export class Connections {
         payloads: AsyncIterable<Uint8Array>,
         signal?: AbortSignal,
     ): AsyncGenerator<Buffer> {
-        const call = this.#to(address).makeBidiStreamRequest(path(method), view, view, this.#profile.metadata());
+        const call = this.#openStream(address, method);
         const causes: unknown[] = [];
         const cancel = (cause: unknown) => {
             causes.push(cause);
@@ -135,6 +167,15 @@ export class Connections {
             input.destroy();
             call.cancel();
         }
+    }
+
+    #openStream(address: string, method: DescMethod): ClientDuplexStream<Uint8Array, Buffer> {
+        return this.#to(address).makeBidiStreamRequest(path(method), view, view, this.#profile.metadata());
+    }
+
+    #multiplexerTo(address: string): Multiplexer {
+        const start = () => this.#openStream(address, MultiplexService.method.multiplex);
+        return this.#multiplexers.getOrInsertComputed(address, () => new Multiplexer(start));
     }
 
     #to(address: string): Client {

@@ -77,13 +77,16 @@ const TRANSIENT = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED, status.INTERNAL
 export function fromStatus(failure: ServiceError): HighwaterError {
     const name = status[failure.code];
     const { code, retriable } = errorInfo(failure) ?? { code: name, retriable: TRANSIENT.includes(failure.code) };
-    const kind = retriable ? Unavailable : (BY_CODE.get(code) ?? BY_STATUS.get(failure.code) ?? HighwaterError);
-    return new kind(failure.details || name, code);
+    return new (kindOf(code, retriable, failure.code))(failure.details || name, code);
 }
 
 /** @internal */
-export function fromDetail({ code, message, retriable }: ErrorDetail): HighwaterError {
-    return new (retriable ? Unavailable : (BY_CODE.get(code) ?? HighwaterError))(message, code);
+export function fromDetail({ code, message, retriable }: ErrorDetail, ofCall = status.UNKNOWN): HighwaterError {
+    return new (kindOf(code, retriable, ofCall))(message, code);
+}
+
+function kindOf(code: string, isRetriable: boolean, ofCall: status): typeof HighwaterError {
+    return isRetriable ? Unavailable : (BY_CODE.get(code) ?? BY_STATUS.get(ofCall) ?? HighwaterError);
 }
 
 /** Reads the google.rpc.ErrorInfo in a google.rpc.Status. Four fields are not worth stubs for Google's protos. */

@@ -303,7 +303,7 @@ export class Member implements Consumer {
                 `the lease in group ${group} has expired, so records may come again: raise leaseMs for a slow handler`,
             );
         }
-        const errors = polled.errors.filter(({ retriable }) => !retriable).map(fromDetail);
+        const errors = polled.errors.filter(({ retriable }) => !retriable).map((detail) => fromDetail(detail));
         if (polled.lostRecords) {
             const loss = `retention has deleted ${polled.lostRecords} records before group ${group} has read them`;
             errors.unshift(

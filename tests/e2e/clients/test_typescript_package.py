@@ -202,3 +202,63 @@ def test_a_record_carries_the_trace_of_its_writer(project):
         assert.equal(trace.getSpanContext(parent)?.traceId, traceId);
         assert.deepEqual(records.slice(1).map(({ headers }) => headers), [[["traceparent", Buffer.from("own")]], []]);
     """)
+
+
+def test_a_series_of_puts_keeps_its_errors_and_lets_the_process_end(project, cluster):
+    cluster.run("queue create series")
+    assert project.run("""
+        const log = await highwater.connect();
+        for (let number = 0; number < 300; number++) await log.put("series", `${number}`);
+        const busy = Array.from({ length: 20 }, () => log.put("series", "more"));
+        await Promise.all(busy);
+        // The client has a token by now, so the put itself is refused.
+        console.log(await log.put("missing", "lost").catch((error) => error instanceof highwater.NotFound));
+    """) == ["true"]
+    assert cluster.json("queue describe series")["waiting"] == 320
+
+
+# A node that notes how each put has come. On a stream, it ends at the body "breaks", and knows no put with the body "old".
+FAKE_NODE = """
+    import { create, fromBinary, toBinary, type DescMethod } from "@bufbuild/protobuf";
+    import { Metadata, Server, ServerCredentials, status } from "@grpc/grpc-js";
+    const { AdminService, MultiplexService, QueueService } = highwater.v1;
+    const [server, seen] = [new Server(), [] as { way: string; body: string; token: bigint }[]];
+    const serve = ({ parent, name, input, output, methodKind }: DescMethod, handler: any) => server.register(
+        `/${parent.typeName}/${name}`, handler, (response: any) => Buffer.from(toBinary(output, create(output, response))),
+        (request) => fromBinary(input, request), methodKind === "unary" ? "unary" : "bidi",
+    );
+    const note = (way: string, { messages, token }: any) => {
+        seen.push({ way, body: Buffer.from(messages[0].body).toString(), token });
+        return { token: token + 1n };
+    };
+    serve(AdminService.method.describeCluster, (_: any, answer: any) => answer(null, {}));
+    serve(QueueService.method.initQueueWriter, (_: any, answer: any) => answer(null, { token: 1n }));
+    serve(QueueService.method.putMessages, (call: any, answer: any) => answer(null, note("alone", call.request)));
+    serve(MultiplexService.method.multiplex, (stream: any) => {
+        stream.sendMetadata(new Metadata());
+        stream.on("data", ({ id, call }: any) => {
+            const value = note("shared", call.value);
+            if (seen.at(-1)!.body === "breaks") stream.end();
+            else if (seen.at(-1)!.body === "old") stream.write({ id, statusCode: status.UNIMPLEMENTED });
+            else stream.write({ id, outcome: { case: "put", value } });
+        });
+    });
+    const port = await new Promise((resolve) => server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (_, port) => resolve(port)));
+"""
+
+
+def test_a_put_goes_by_itself_with_the_same_token_if_the_stream_cannot_take_it(project):
+    assert project.run(FAKE_NODE + """
+        const log = await highwater.connect({ servers: `127.0.0.1:${port}` });
+        for (const body of ["breaks", "old"]) {
+            // After a pause, the stream has ended.
+            do {
+                do await log.put("jobs", "plain"); while (seen.at(-1)!.way !== "shared");
+                seen.length = 0;
+                await log.put("jobs", body);
+            } while (seen.length === 1);
+            console.log(seen.map(({ way }) => way).join(), seen[0].token === seen[1].token);
+        }
+        await log.close();
+        server.forceShutdown();
+    """) == ["shared,alone true"] * 2

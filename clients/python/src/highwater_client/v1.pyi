@@ -2494,30 +2494,34 @@ class GetNodeDiagnosticsResponse(_message.Message):
     def __init__(self, settings: _Optional[_Mapping[str, str]] = ..., metrics: _Optional[str] = ..., problems: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class MultiplexRequest(_message.Message):
-    __slots__ = ("id", "cancel", "write", "read")
+    __slots__ = ("id", "cancel", "write", "read", "put")
     ID_FIELD_NUMBER: _ClassVar[int]
     CANCEL_FIELD_NUMBER: _ClassVar[int]
     WRITE_FIELD_NUMBER: _ClassVar[int]
     READ_FIELD_NUMBER: _ClassVar[int]
+    PUT_FIELD_NUMBER: _ClassVar[int]
     id: int
     cancel: bool
     write: WriteRequest
     read: ReadRequest
-    def __init__(self, id: _Optional[int] = ..., cancel: _Optional[bool] = ..., write: _Optional[_Union[WriteRequest, _Mapping]] = ..., read: _Optional[_Union[ReadRequest, _Mapping]] = ...) -> None: ...
+    put: PutMessagesRequest
+    def __init__(self, id: _Optional[int] = ..., cancel: _Optional[bool] = ..., write: _Optional[_Union[WriteRequest, _Mapping]] = ..., read: _Optional[_Union[ReadRequest, _Mapping]] = ..., put: _Optional[_Union[PutMessagesRequest, _Mapping]] = ...) -> None: ...
 
 class MultiplexResponse(_message.Message):
-    __slots__ = ("id", "status_code", "error", "write", "read")
+    __slots__ = ("id", "status_code", "error", "write", "read", "put")
     ID_FIELD_NUMBER: _ClassVar[int]
     STATUS_CODE_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     WRITE_FIELD_NUMBER: _ClassVar[int]
     READ_FIELD_NUMBER: _ClassVar[int]
+    PUT_FIELD_NUMBER: _ClassVar[int]
     id: int
     status_code: int
     error: ErrorDetail
     write: WriteResponse
     read: ReadResponse
-    def __init__(self, id: _Optional[int] = ..., status_code: _Optional[int] = ..., error: _Optional[_Union[ErrorDetail, _Mapping]] = ..., write: _Optional[_Union[WriteResponse, _Mapping]] = ..., read: _Optional[_Union[ReadResponse, _Mapping]] = ...) -> None: ...
+    put: PutMessagesResponse
+    def __init__(self, id: _Optional[int] = ..., status_code: _Optional[int] = ..., error: _Optional[_Union[ErrorDetail, _Mapping]] = ..., write: _Optional[_Union[WriteResponse, _Mapping]] = ..., read: _Optional[_Union[ReadResponse, _Mapping]] = ..., put: _Optional[_Union[PutMessagesResponse, _Mapping]] = ...) -> None: ...
 
 class CreateQueueRequest(_message.Message):
     __slots__ = ("name", "dead_letter_queue", "delivery_limit", "message_ttl_ms", "max_messages", "max_bytes", "overflow", "max_priority", "expires_ms", "virtual_host", "order_by")

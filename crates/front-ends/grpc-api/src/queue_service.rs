@@ -6,8 +6,8 @@ mod replies;
 mod take_session;
 
 use highwater_access::Transfer;
-use highwater_gateway::MessageLimit;
 use highwater_gateway::convert::broker_error::status;
+use highwater_gateway::{BrokerError, MessageLimit};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_proto::v1;
 use highwater_proto::v1::queue_service_server::QueueService;
@@ -33,17 +33,22 @@ impl Api {
     }
 }
 
-/// Moves a session to the virtual host that a request names.
+/// Like [`move_to_host`], for a handler that returns a status.
 pub(crate) async fn in_host(queues: QueueSession, host: &str) -> Result<QueueSession, Status> {
+    move_to_host(queues, host).await.map_err(status)
+}
+
+/// Moves a session to the virtual host that a request names.
+pub(crate) async fn move_to_host(queues: QueueSession, host: &str) -> Result<QueueSession, BrokerError> {
     let name = HostName::from(host);
     if name.is_default() {
         return Ok(queues);
     }
     // Check this first. Otherwise, users without rights could find out which hosts exist.
     if !queues.rights().lists_host(&name) {
-        queues.rights().require_host(&name).map_err(status)?;
+        queues.rights().require_host(&name)?;
     }
-    queues.in_host(host).await.map_err(broker_error).map_err(status)
+    queues.in_host(host).await.map_err(broker_error)
 }
 
 #[highwater_macros::grpc_service(

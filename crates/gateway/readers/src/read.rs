@@ -104,7 +104,8 @@ impl ReadSession {
             held_back: page.held_back,
             only_key: reader.key().is_some(),
         };
-        response.errors = limit.errors_that_fit(page.errors, || response.encoded_len() + page.encoded.size_bytes());
+        response.errors =
+            limit.errors_that_fit(page.errors, || response.encoded_len() + page.encoded.size_bytes());
         Ok((response, page.encoded))
     }
 

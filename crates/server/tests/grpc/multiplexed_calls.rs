@@ -11,6 +11,7 @@ use highwater_proto::internal::v1::{ForwardRequest, ReadKeyRequest, forward_requ
 use highwater_proto::v1::multiplex_request::Call;
 use highwater_proto::v1::multiplex_response::Outcome;
 use highwater_proto::v1::multiplex_service_client::MultiplexServiceClient;
+use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
 use highwater_proto::v1::{self, MultiplexRequest, MultiplexResponse};
 use highwater_types::limits::MULTIPLEXED_CALLS_MAX;
@@ -57,6 +58,7 @@ impl Stream {
         let result = match response.outcome.unwrap() {
             Outcome::Read(page) => Ok(page.records.len()),
             Outcome::Write(written) => Ok(written.offsets.len()),
+            Outcome::Put(_) => Ok(0),
             Outcome::Error(error) => Err(error.code),
         };
         (response.id, result)
@@ -75,6 +77,11 @@ fn create(key: &str) -> Call {
         per_key: true,
         ..write(TOPIC, key, "opened".into())
     })
+}
+
+fn put(queue: &str, token: u64) -> Call {
+    let messages = vec![v1::NewQueueMessage { body: "job".into(), ..Default::default() }];
+    Call::Put(v1::PutMessagesRequest { queue: queue.to_owned(), messages, token, ..Default::default() })
 }
 
 fn read(key: &str, wait_ms: u32) -> v1::ReadRequest {
@@ -141,6 +148,27 @@ async fn cancelled_calls_free_their_places_and_too_many_others_make_the_next_one
 }
 
 #[tokio::test]
+async fn a_repeated_put_is_stored_once_and_a_refused_one_has_the_error_of_its_service() {
+    let (node, mut stream) = node_and_stream().await;
+    let (mut queues, name) = (QueueServiceClient::new(node.connect().await), || "jobs".to_owned());
+    let create = v1::CreateQueueRequest { name: name(), max_messages: Some(1), ..Default::default() };
+    queues.create_queue(create).await.unwrap();
+    let begin = v1::InitQueueWriterRequest { queue: name(), ..Default::default() };
+    let token = queues.init_queue_writer(begin).await.unwrap().into_inner().token;
+    for id in [1, 2] {
+        stream.send(id, put("jobs", token));
+        let expected = v1::PutMessagesResponse { token: Some(token + 1), leader: Some(1) };
+        assert_eq!(stream.receive().await.unwrap().outcome, Some(Outcome::Put(expected)));
+    }
+    let described = queues.describe_queue(v1::DescribeQueueRequest { name: name(), ..Default::default() });
+    assert_eq!(described.await.unwrap().into_inner().queue.unwrap().waiting, 1);
+    stream.send(3, put("missing", token + 1));
+    assert_eq!(stream.answer().await, (3, Err("UNKNOWN_QUEUE".to_owned())));
+    stream.send(4, put("jobs", token + 1));
+    assert_eq!(stream.answer().await, (4, Err("THROTTLED".to_owned())));
+}
+
+#[tokio::test]
 async fn a_request_whose_cancel_is_false_cancels_nothing() {
     let (_node, mut stream) = node_and_stream().await;
     stream.send(7, Call::Read(read("ada", 2000)));
@@ -200,6 +228,8 @@ async fn each_call_needs_its_right_and_a_new_password_ends_the_stream() {
     assert_eq!(stream.answer().await, (1, Err("ACCESS_DENIED".to_owned())));
     stream.send(2, Call::Read(read("ada", 0)));
     assert_eq!(stream.answer().await, (2, Ok(0)));
+    stream.send(4, put("jobs", 0));
+    assert_eq!(stream.answer().await, (4, Err("ACCESS_DENIED".to_owned())));
 
     node.set_password("clerk", "another").await;
     stream.send(3, Call::Read(read("ada", 0)));

@@ -13293,384 +13293,6 @@ pub mod monitor_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// A call, or its cancellation.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct MultiplexRequest {
-    /// Any number that no unanswered call of the stream has. Do not use that of a cancelled call again.
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-    /// What to do.
-    #[prost(oneof = "multiplex_request::Call", tags = "2, 4, 5")]
-    pub call: ::core::option::Option<multiplex_request::Call>,
-}
-/// Nested message and enum types in `MultiplexRequest`.
-pub mod multiplex_request {
-    /// What to do.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Call {
-        /// Gives up the earlier call with this id. It may still take effect, and may still be answered.
-        #[prost(bool, tag = "2")]
-        Cancel(bool),
-        /// See RecordService.Write.
-        #[prost(message, tag = "4")]
-        Write(super::WriteRequest),
-        /// See RecordService.Read.
-        #[prost(message, tag = "5")]
-        Read(super::ReadRequest),
-    }
-}
-/// The end of a call.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct MultiplexResponse {
-    /// Id of the call.
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-    /// The gRPC status code with which the call would end by itself. 0 stands for OK.
-    #[prost(int32, tag = "2")]
-    pub status_code: i32,
-    /// Its result.
-    #[prost(oneof = "multiplex_response::Outcome", tags = "3, 4, 5")]
-    pub outcome: ::core::option::Option<multiplex_response::Outcome>,
-}
-/// Nested message and enum types in `MultiplexResponse`.
-pub mod multiplex_response {
-    /// Its result.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Outcome {
-        /// The call has failed. The stream continues.
-        #[prost(message, tag = "3")]
-        Error(super::ErrorDetail),
-        /// Of a write.
-        #[prost(message, tag = "4")]
-        Write(super::WriteResponse),
-        /// Of a read.
-        #[prost(message, tag = "5")]
-        Read(super::ReadResponse),
-    }
-}
-/// Generated client implementations.
-pub mod multiplex_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
-    /// they cost the client and the node less CPU time than by themselves.
-    #[derive(Debug, Clone)]
-    pub struct MultiplexServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl MultiplexServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> MultiplexServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> MultiplexServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            MultiplexServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Executes each call as the RecordService does, and answers it when it ends. Calls run concurrently and in any
-        /// order, so send a write only after the answer to the one whose token it has.
-        ///
-        /// The node stops reading while more than 256 calls or 1 MiB of them are unanswered. A call has no deadline: cancel
-        /// it instead, and try another node. When the client closes its side, the node answers the remaining calls. If the
-        /// stream fails, repeat the unanswered calls, as after UNAVAILABLE. It fails when the node stops or the login expires.
-        pub async fn multiplex(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::MultiplexRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::MultiplexResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/highwater.v1.MultiplexService/Multiplex",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("highwater.v1.MultiplexService", "Multiplex"));
-            self.inner.streaming(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod multiplex_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with MultiplexServiceServer.
-    #[async_trait]
-    pub trait MultiplexService: std::marker::Send + std::marker::Sync + 'static {
-        /// Server streaming response type for the Multiplex method.
-        type MultiplexStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::MultiplexResponse, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Executes each call as the RecordService does, and answers it when it ends. Calls run concurrently and in any
-        /// order, so send a write only after the answer to the one whose token it has.
-        ///
-        /// The node stops reading while more than 256 calls or 1 MiB of them are unanswered. A call has no deadline: cancel
-        /// it instead, and try another node. When the client closes its side, the node answers the remaining calls. If the
-        /// stream fails, repeat the unanswered calls, as after UNAVAILABLE. It fails when the node stops or the login expires.
-        async fn multiplex(
-            &self,
-            request: tonic::Request<tonic::Streaming<super::MultiplexRequest>>,
-        ) -> std::result::Result<tonic::Response<Self::MultiplexStream>, tonic::Status>;
-    }
-    /// For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
-    /// they cost the client and the node less CPU time than by themselves.
-    #[derive(Debug)]
-    pub struct MultiplexServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> MultiplexServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for MultiplexServiceServer<T>
-    where
-        T: MultiplexService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/highwater.v1.MultiplexService/Multiplex" => {
-                    #[allow(non_camel_case_types)]
-                    struct MultiplexSvc<T: MultiplexService>(pub Arc<T>);
-                    impl<
-                        T: MultiplexService,
-                    > tonic::server::StreamingService<super::MultiplexRequest>
-                    for MultiplexSvc<T> {
-                        type Response = super::MultiplexResponse;
-                        type ResponseStream = T::MultiplexStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::MultiplexRequest>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MultiplexService>::multiplex(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = MultiplexSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for MultiplexServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "highwater.v1.MultiplexService";
-    impl<T> tonic::server::NamedService for MultiplexServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
 /// A new queue.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateQueueRequest {
@@ -16622,6 +16244,390 @@ pub mod queue_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "highwater.v1.QueueService";
     impl<T> tonic::server::NamedService for QueueServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// A call, or its cancellation.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MultiplexRequest {
+    /// Any number that no unanswered call of the stream has. Do not use that of a cancelled call again.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// What to do.
+    #[prost(oneof = "multiplex_request::Call", tags = "2, 4, 5, 6")]
+    pub call: ::core::option::Option<multiplex_request::Call>,
+}
+/// Nested message and enum types in `MultiplexRequest`.
+pub mod multiplex_request {
+    /// What to do.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Call {
+        /// Gives up the earlier call with this id. It may still take effect, and may still be answered.
+        #[prost(bool, tag = "2")]
+        Cancel(bool),
+        /// See RecordService.Write.
+        #[prost(message, tag = "4")]
+        Write(super::WriteRequest),
+        /// See RecordService.Read.
+        #[prost(message, tag = "5")]
+        Read(super::ReadRequest),
+        /// See QueueService.PutMessages. Nodes before 0.7.0 answer with the status UNIMPLEMENTED.
+        #[prost(message, tag = "6")]
+        Put(super::PutMessagesRequest),
+    }
+}
+/// The end of a call.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MultiplexResponse {
+    /// Id of the call.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// The gRPC status code with which the call would end by itself. 0 stands for OK.
+    #[prost(int32, tag = "2")]
+    pub status_code: i32,
+    /// Its result.
+    #[prost(oneof = "multiplex_response::Outcome", tags = "3, 4, 5, 6")]
+    pub outcome: ::core::option::Option<multiplex_response::Outcome>,
+}
+/// Nested message and enum types in `MultiplexResponse`.
+pub mod multiplex_response {
+    /// Its result.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Outcome {
+        /// The call has failed. The stream continues.
+        #[prost(message, tag = "3")]
+        Error(super::ErrorDetail),
+        /// Of a write.
+        #[prost(message, tag = "4")]
+        Write(super::WriteResponse),
+        /// Of a read.
+        #[prost(message, tag = "5")]
+        Read(super::ReadResponse),
+        /// Of a put.
+        #[prost(message, tag = "6")]
+        Put(super::PutMessagesResponse),
+    }
+}
+/// Generated client implementations.
+pub mod multiplex_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
+    /// they cost the client and the node less CPU time than by themselves.
+    #[derive(Debug, Clone)]
+    pub struct MultiplexServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl MultiplexServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> MultiplexServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> MultiplexServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            MultiplexServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Executes each call as its own service does, and answers it when it ends. Calls run concurrently and in any
+        /// order, so send a write only after the answer to the one whose token it has.
+        ///
+        /// The node stops reading while more than 256 calls or 1 MiB of them are unanswered. A call has no deadline: cancel
+        /// it instead, and try another node. When the client closes its side, the node answers the remaining calls. If the
+        /// stream fails, repeat the unanswered calls, as after UNAVAILABLE. It fails when the node stops or the login expires.
+        pub async fn multiplex(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::MultiplexRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::MultiplexResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.MultiplexService/Multiplex",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.MultiplexService", "Multiplex"));
+            self.inner.streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod multiplex_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with MultiplexServiceServer.
+    #[async_trait]
+    pub trait MultiplexService: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the Multiplex method.
+        type MultiplexStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::MultiplexResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Executes each call as its own service does, and answers it when it ends. Calls run concurrently and in any
+        /// order, so send a write only after the answer to the one whose token it has.
+        ///
+        /// The node stops reading while more than 256 calls or 1 MiB of them are unanswered. A call has no deadline: cancel
+        /// it instead, and try another node. When the client closes its side, the node answers the remaining calls. If the
+        /// stream fails, repeat the unanswered calls, as after UNAVAILABLE. It fails when the node stops or the login expires.
+        async fn multiplex(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::MultiplexRequest>>,
+        ) -> std::result::Result<tonic::Response<Self::MultiplexStream>, tonic::Status>;
+    }
+    /// For a program with many concurrent small calls, such as reads and conditional writes of single keys. On a stream,
+    /// they cost the client and the node less CPU time than by themselves.
+    #[derive(Debug)]
+    pub struct MultiplexServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> MultiplexServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for MultiplexServiceServer<T>
+    where
+        T: MultiplexService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/highwater.v1.MultiplexService/Multiplex" => {
+                    #[allow(non_camel_case_types)]
+                    struct MultiplexSvc<T: MultiplexService>(pub Arc<T>);
+                    impl<
+                        T: MultiplexService,
+                    > tonic::server::StreamingService<super::MultiplexRequest>
+                    for MultiplexSvc<T> {
+                        type Response = super::MultiplexResponse;
+                        type ResponseStream = T::MultiplexStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::MultiplexRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MultiplexService>::multiplex(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = MultiplexSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for MultiplexServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "highwater.v1.MultiplexService";
+    impl<T> tonic::server::NamedService for MultiplexServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
