@@ -16,6 +16,11 @@ def calls(cluster, method):
     return [sum(map(int, counter.findall(page(port, "metrics")))) for port in cluster.ports["http"]]
 
 
+def is_replicated(cluster, topic):
+    partitions = cluster.json("topic describe", topic)["partitions"]
+    return all(replica["lag_entries"] == 0 for each in partitions for replica in each["replicas"])
+
+
 def test_a_member_polls_each_leader_and_with_a_rack_only_the_node_there(tmp_path, packages, drive):
     cluster = Cluster(tmp_path, 3, {"groups.initial_rebalance_delay": "0s"})
     for node in cluster.nodes:
@@ -70,7 +75,7 @@ def test_hardly_a_byte_of_a_backlog_crosses_zones_on_its_way_to_a_member_with_a_
             wait_for(f"{client} reads in its rack", has_found_its_rack)
             with member.paused():
                 write(records, value)
-                cluster.wait_until_healthy()
+                wait_for("the third replicas have their copies too", lambda: is_replicated(cluster, client))
                 before, near_before = sum(relay.bytes() for relay in relays.values()), near.bytes()
             member.wait_for("processed", sent)
             crossed = sum(relay.bytes() for relay in relays.values()) - before
