@@ -92,7 +92,8 @@ def package_queues(servers: Servers, lengths: Lengths) -> Iterator[str]:
 
 
 def go_loads(ours: Cluster, theirs: Cluster, lengths: Lengths, *options: object) -> list[Load]:
-    times = ["-warm-up=0", "-for=100ms"] if lengths.is_short else []
+    # In less time, a distant group may read nothing.
+    times = ["-warm-up=0", "-for=1s"] if lengths.is_short else []
     program, sides = [load_generator("package-load"), *times, *options], {"grpc": ours, "kafka": theirs}
     return [Load(cluster, [*program, f"-{protocol}", cluster.addresses(protocol), "-topic"]) for protocol, cluster in sides.items()]
 
