@@ -104,21 +104,11 @@ export class Connections {
         ms: number,
         signal?: AbortSignal,
     ): Promise<Buffer> {
+        signal?.throwIfAborted();
         if (method === QueueService.method.putMessages) {
-            signal?.throwIfAborted();
             const response = await this.#multiplexerTo(address).put(payload, ms, [signal, this.closed]);
             if (response) return response;
         }
-        return this.#callByItself(address, method, payload, ms, signal);
-    }
-
-    #callByItself(
-        address: string,
-        method: DescMethod,
-        payload: Uint8Array,
-        ms: number,
-        signal?: AbortSignal,
-    ): Promise<Buffer> {
         return new Promise((resolve, reject) => {
             signal?.throwIfAborted();
             const [metadata, options] = [this.#profile.metadata(), { deadline: Date.now() + Math.ceil(ms) }];

@@ -81,12 +81,12 @@ export function fromStatus(failure: ServiceError): HighwaterError {
 }
 
 /** @internal */
-export function fromDetail({ code, message, retriable }: ErrorDetail, ofCall = status.UNKNOWN): HighwaterError {
-    return new (kindOf(code, retriable, ofCall))(message, code);
+export function fromDetail({ code, message, retriable }: ErrorDetail, statusCode = status.UNKNOWN): HighwaterError {
+    return new (kindOf(code, retriable, statusCode))(message, code);
 }
 
-function kindOf(code: string, isRetriable: boolean, ofCall: status): typeof HighwaterError {
-    return isRetriable ? Unavailable : (BY_CODE.get(code) ?? BY_STATUS.get(ofCall) ?? HighwaterError);
+function kindOf(code: string, isRetriable: boolean, statusCode: status): typeof HighwaterError {
+    return isRetriable ? Unavailable : (BY_CODE.get(code) ?? BY_STATUS.get(statusCode) ?? HighwaterError);
 }
 
 /** Reads the google.rpc.ErrorInfo in a google.rpc.Status. Four fields are not worth stubs for Google's protos. */
