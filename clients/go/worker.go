@@ -125,11 +125,11 @@ func (w *worker) dispatch(loop loop, leasing context.Context) error {
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
 	busy, ended := 0, make(chan time.Duration, w.Concurrency)
-	// The average time of a handler, and the size of the last Take.
-	pace, taken, samples := extraWork, 0, time.Duration(0)
+	// The average time of a handler, the size of the last Take, and how many messages the average covers.
+	pace, taken, samples := extraWork, 0, 0
 	noteEnd := func(took time.Duration) {
 		busy, samples = busy-1, min(samples+1, paceSamples)
-		pace += (took - pace) / samples
+		pace += (took - pace) / time.Duration(samples)
 	}
 	for loop.running.Err() == nil {
 		if busy == w.Concurrency || len(ended) > 0 {

@@ -39,7 +39,7 @@ pub struct ProducerConfig {
 impl Default for ProducerConfig {
     fn default() -> Self {
         Self {
-            // A partition has five batches in flight. With 64 KiB, it would take half as many records.
+            // A partition has at most five batches in flight, so smaller ones would limit its rate.
             batch_bytes: 1_000_000,
             linger: Duration::from_millis(5),
             delivery_timeout: Duration::from_secs(120),

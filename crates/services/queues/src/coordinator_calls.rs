@@ -346,14 +346,14 @@ impl CoordinatorCalls {
         Ok(ended_epoch.map(LeaderEpoch))
     }
 
-    /// Returns the coordinator of a group if it is another node. First creates the shards for groups if the
-    /// cluster has none yet.
     /// Returns the node that coordinates a group.
     pub(crate) async fn coordinator_of(&self, group: &GroupName) -> Result<NodeId, BrokerError> {
         let elsewhere = self.coordinator_elsewhere(group).await?;
         Ok(elsewhere.map_or(self.broker.cluster().node(), |coordinator| coordinator.node.node))
     }
 
+    /// Returns the coordinator of a group if it is another node. First creates the shards for groups if the
+    /// cluster has none yet.
     async fn coordinator_elsewhere(&self, group: &GroupName) -> Result<Option<Coordinator>, BrokerError> {
         self.broker.groups().ensure_shards().await?;
         let found = self.leader_calls().leader(Place::Group(group)).await?;
