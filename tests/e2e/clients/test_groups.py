@@ -1,9 +1,10 @@
 """Members of a group that stop, fail, are slow, or copy in transactions."""
 
+import re
 import time
 
 import pytest
-from harness import wait_for
+from harness import page, wait_for
 
 from clients.histories import assert_once_and_in_order, numbered
 
@@ -107,3 +108,15 @@ def test_a_process_whose_successor_has_started_is_told_to_stop(cluster, client, 
             break
         time.sleep(0.2)
     assert first.error()[0] == "Fenced"
+
+
+def test_the_nodes_read_a_backlog_of_full_batches_only_once(node, drive):
+    def counted(what):
+        return int(re.findall(rf'^highwater_topic_{what}_bytes_total{{topic="full-batches"}} (\d+)$', page(node.ports["http"][0], "metrics"), re.MULTILINE)[0])
+
+    node.create_topic("full-batches", 3)
+    sender = drive(node, "python", "send", "full-batches")
+    sender.feed((key, "*1024") for key in range(30_000))
+    sender.finish()
+    drive(node, "python", "consume", "full-batches", "full-batches", LONG_LEASE_MS, 0).wait_for("processed", 30_000)
+    assert counted("consumed") < 1.2 * counted("produced")

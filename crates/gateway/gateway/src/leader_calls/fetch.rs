@@ -255,7 +255,8 @@ pub(crate) async fn fetch_here(
 ) -> Result<Vec<LocalFetch>, BrokerError> {
     let api_format = format.in_api();
     let max_bytes = api_format.limit(fetch.max_bytes);
-    fetch.max_bytes = max_bytes;
+    // Records grow when they are encoded. A batch that is cut for that reason is verified and copied once more.
+    fetch.max_bytes = if format == FetchFormat::Page { max_bytes - max_bytes / 8 } else { max_bytes };
     let asked = fetch.partitions.clone();
     let near = reads_followers.then(|| broker.cluster().node());
     let outcomes = broker.partitions().fetch_near(fetch, near.as_slice()).await?;

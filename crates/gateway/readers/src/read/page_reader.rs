@@ -21,7 +21,7 @@ use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::lost_records::{Reliance, epoch_or_0};
-use super::page::{Page, PageOptions, Survey, too_large};
+use super::page::{PAGE_BYTES, Page, PageOptions, Survey, too_large};
 use crate::ReadSession;
 use highwater_gateway::convert::record_format::FetchedRecords;
 use highwater_gateway::convert::{self, encoded_records};
@@ -31,8 +31,9 @@ use highwater_gateway::to;
 
 /// A search reports its progress this often. The client stops it by not asking again.
 pub(super) const SEARCH_TIME: Duration = Duration::from_millis(500);
-/// The leader decodes a fetch in one go, on a thread that other clients need too.
-pub(super) const FETCH_BYTES_MAX: usize = 1 << 20;
+/// The leader decodes a fetch in one go, on a thread that other clients need too. A batch of the default
+/// `max.message.bytes` fits, although its records grow.
+pub(super) const FETCH_BYTES_MAX: usize = 5 << 18;
 /// Least size of a page's second fetch. It then doubles, to get past what is aborted or does not match.
 const REFETCH_BYTES_MIN: usize = 16 << 10;
 /// Assumed size of a record until one has been seen. All that is fetched counts toward the client's quota.
@@ -466,9 +467,9 @@ impl<'a> Draft<'a> {
         bytes.saturating_add(bytes / 8).min(room).clamp(self.fetch_bytes_min, FETCH_BYTES_MAX)
     }
 
-    /// The last quarter of the wanted size is not worth another fetch.
+    /// The last quarter of a page is not worth another fetch, which would end in the middle of a batch.
     fn is_full_enough(&self) -> bool {
-        self.page.is_full || self.page.bytes_wanted.is_some_and(|wanted| self.page.bytes >= wanted / 4 * 3)
+        self.page.is_full || self.page.bytes >= self.page.bytes_wanted.unwrap_or(PAGE_BYTES) / 4 * 3
     }
 
     fn note_progress(&mut self) {
