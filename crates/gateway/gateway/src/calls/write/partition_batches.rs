@@ -4,19 +4,29 @@
 
 use highwater_records::{BatchBuilder, BatchHeader, Header, RecordsError};
 use highwater_types::TimestampMs;
+use highwater_types::limits::BATCH_BYTES_MAX;
 
 /// Most that a record's distances from the first of its batch add to its size: 9 bytes for the time, 4 for the offset
 /// and 1 for the longer length. The real number would depend on the node's clock.
 const DISTANCES_BYTES_MAX: usize = 14;
+/// What a record usually takes in a batch beyond its size in a request.
+const FRAMING_BYTES: usize = 8;
 
 #[derive(Default)]
 pub(super) struct PartitionBatches {
     pub(super) builders: Vec<BatchBuilder>,
     /// At least the size of the last batch without its header.
     last_bytes: usize,
+    /// About the size of the announced records that are not in an earlier batch than the last.
+    expected_bytes: usize,
 }
 
 impl PartitionBatches {
+    /// Announces a record by its size in the request.
+    pub(super) fn expect(&mut self, bytes: usize) {
+        self.expected_bytes += bytes + FRAMING_BYTES;
+    }
+
     /// Begins another batch if the record could make the last one larger than `split_bytes`.
     pub(super) fn append(
         &mut self,
@@ -33,7 +43,10 @@ impl PartitionBatches {
             is_full
         });
         if is_full || self.builders.is_empty() {
-            self.builders.push(BatchBuilder::new());
+            let filled = self.builders.last().map_or(0, |last| last.size_in_bytes() - BatchHeader::LEN);
+            self.expected_bytes = self.expected_bytes.saturating_sub(filled);
+            let bytes = (BatchHeader::LEN + self.expected_bytes).min(split_bytes.unwrap_or(BATCH_BYTES_MAX));
+            self.builders.push_mut(BatchBuilder::new()).reserve(bytes);
         }
         self.builders.last_mut().expect("it has one").append(key, value, headers, timestamp)
     }

@@ -9,6 +9,7 @@ use highwater_proto::v1;
 use highwater_records::{BatchBuilder, Header, RecordsError, partition_for_key};
 use highwater_types::limits::{BATCH_BYTES_MAX, PRODUCER_WINDOW_BATCHES};
 use highwater_types::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use prost::Message as _;
 
 use super::Resend;
 use super::append_batches::condition;
@@ -94,12 +95,26 @@ impl TopicWrite {
             batches: BTreeMap::new(),
             partitions: Vec::with_capacity(request.records.len()),
         };
-        request.records.into_iter().try_for_each(|record| write.push(record))?;
+        // A batch that grew record by record would be copied each time that it doubles.
+        for record in &request.records {
+            if let Some(batches) = write.place(record)? {
+                batches.expect(record.encoded_len());
+            }
+        }
+        for (index, record) in request.records.into_iter().enumerate() {
+            write.encode(write.partitions[index], record)?;
+        }
         Ok(write)
     }
 
     /// Encodes the next record into the batch of its partition.
     pub fn push(&mut self, record: v1::NewRecord) -> Result<(), BrokerError> {
+        self.place(&record)?;
+        self.encode(self.partitions[self.partitions.len() - 1], record)
+    }
+
+    /// Notes the partition of the next record. Returns its batches, unless it is skipped.
+    fn place(&mut self, record: &v1::NewRecord) -> Result<Option<&mut PartitionBatches>, BrokerError> {
         let partition = match (record.partition, &record.key) {
             (Some(partition), _) => partition,
             // The condition would not see the key's records in another partition.
@@ -115,15 +130,16 @@ impl TopicWrite {
             return Err(BrokerError::new(ErrorCode::UnknownTopicOrPartition, message).with_topic(topic));
         }
         self.partitions.push(partition);
-        if self.skipped.contains(&partition) {
-            return Ok(());
-        }
+        Ok((!self.skipped.contains(&partition)).then(|| self.batches.entry(partition).or_default()))
+    }
+
+    fn encode(&mut self, partition: u32, record: v1::NewRecord) -> Result<(), BrokerError> {
+        let Some(batches) = self.batches.get_mut(&partition) else { return Ok(()) };
         let headers: Vec<_> =
             record.headers.into_iter().map(|header| Header::new(header.key, header.value)).collect();
         self.has_client_time |= record.timestamp_ms.is_some();
         let timestamp = record.timestamp_ms.map_or(self.now, TimestampMs);
-        let (batches, content) =
-            (self.batches.entry(partition).or_default(), (record.key.as_deref(), record.value.as_deref()));
+        let content = (record.key.as_deref(), record.value.as_deref());
         let before = batches.builders.len().max(1);
         batches.append(content, &headers, timestamp, self.split_bytes).map_err(no_batch)?;
         self.splits += batches.builders.len() - before;
