@@ -25,10 +25,19 @@ const (
 	discoveryInterval = 5 * time.Second
 	// Well below the 256 calls that a connection carries, and nginx's 128.
 	waitingCallsPerLane = 100
+	// A page arrives within one round trip.
+	streamWindowBytes, connectionWindowBytes = 8 << 20, 32 << 20
+	// Each read or write of a socket is a system call, and may wake the other end.
+	socketBufferBytes = 256 << 10
 )
 
 var dialOptions = []grpc.DialOption{
 	grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageBytesMax)),
+	// To size the windows itself, gRPC would follow almost each response with a ping, which wakes the node again.
+	grpc.WithStaticStreamWindowSize(streamWindowBytes),
+	grpc.WithStaticConnWindowSize(connectionWindowBytes),
+	grpc.WithReadBufferSize(socketBufferBytes),
+	grpc.WithWriteBufferSize(socketBufferBytes),
 	// By default, gRPC may wait two minutes before it connects again.
 	grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff: backoff.Config{
