@@ -1,4 +1,4 @@
-"""A relay in front of a node's port, which counts the bytes that pass."""
+"""A relay in front of a node's port, which counts the bytes that pass, and can lose a response."""
 
 import socket
 import threading
@@ -14,6 +14,8 @@ class Relay:
         # The sizes of the chunks. Several threads can append to a list.
         self.to_node: list[int] = []
         self.from_node: list[int] = []
+        # While this is set, the node's next bytes end their connection instead of passing, and clear it.
+        self.loses_next = threading.Event()
         threading.Thread(target=self._accept, daemon=True).start()
 
     def bytes(self) -> int:
@@ -33,14 +35,17 @@ class Relay:
                 except ConnectionRefusedError:
                     caller.close()
                     continue
-                for direction in (caller, node, self.to_node), (node, caller, self.from_node):
+                for direction in (caller, node, self.to_node, threading.Event()), (node, caller, self.from_node, self.loses_next):
                     threading.Thread(target=_copy, args=direction, daemon=True).start()
 
 
-def _copy(source: socket.socket, target: socket.socket, sizes: list[int]) -> None:
+def _copy(source: socket.socket, target: socket.socket, sizes: list[int], loses_next: threading.Event) -> None:
     with suppress(OSError):
         target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         while chunk := source.recv(1 << 16):
+            if loses_next.is_set():
+                loses_next.clear()
+                break
             sizes.append(len(chunk))
             target.sendall(chunk)
         target.shutdown(socket.SHUT_WR)

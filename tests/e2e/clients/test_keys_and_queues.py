@@ -4,6 +4,8 @@ import time
 
 from harness import wait_for
 
+from clients.relay import Relay
+
 RIVALS, TURNS = 3, 15
 # More than one connection carries.
 WATCHED_KEYS = 300
@@ -76,6 +78,21 @@ def test_concurrent_puts_are_stored_once_and_a_refused_message_fails_alone(clust
         sender.feed(("-", body) for body in [*bodies[:150], "*17000000", *bodies[150:]])
         assert sender.finish().lines("failed") == [("*17000000", "TooLarge")], client
         assert cluster.json("queue describe", queue)["waiting"] == len(bodies), client
+
+
+def test_a_put_whose_response_is_lost_is_stored_once(node, packages, drive):
+    for client in packages:
+        node.run("queue create", queue := f"lossy-{client}")
+        with Relay(node.ports["grpc"][0]) as relay:
+            sender = drive(node, client, "put", queue, environment={"HIGHWATER_SERVER": relay.address})
+            for number in range(1, 13):
+                # The puts in between let the client return to its usual way.
+                if number % 4 == 0:
+                    relay.loses_next.set()
+                sender.feed([("-", number)])
+                sender.wait_for("put", number)
+            sender.finish()
+        assert node.json("queue describe", queue)["waiting"] == 12, client
 
 
 def test_more_concurrent_puts_than_a_queue_holds_all_pass_through_it(cluster, packages, drive):

@@ -14,6 +14,7 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar, TypeVarTuple
 from . import aio
 from ._errors import Closed
 from ._member import BACKLOG_PAGE_RECORDS
+from ._puts import new_put
 from ._records import Data, Headers, Message, Record, Start, new_record
 from ._writer import Writer
 
@@ -51,8 +52,11 @@ class _Thread:
     def is_usable(self) -> bool:
         return not self._is_closed and os.getpid() == self._process
 
+    def may_wait(self) -> bool:
+        return os.getpid() == self._process and threading.current_thread() is not self._thread
+
     def run(self, work: Coroutine[Any, Any, T]) -> T:
-        if os.getpid() != self._process or threading.current_thread() is self._thread:
+        if not self.may_wait():
             work.close()
             raise RuntimeError("a client works neither in its own on_error nor in a child process: connect only after the fork")
         with self._submitting:
@@ -208,7 +212,6 @@ class Client(_Writes):
     append = _blocking(aio.Client.append)
     erase = _blocking(aio.Client.erase)
     watch = _iterating(aio.Client.watch)
-    put = _blocking(aio.Client.put)
     worker = _wrapping(aio.Client.worker, Worker)
     create_topic = _blocking(aio.Client.create_topic)
     call = _blocking(aio.Client.call)
@@ -219,6 +222,19 @@ class Client(_Writes):
         """Returns the records of a topic without a group: up to its end, or with `follow` for ever."""
         pages = self._thread.iterate(self._inner._pages(topic, start, cursor, partitions, follow, BACKLOG_PAGE_RECORDS))
         return (record for page in pages for record in page.records)
+
+    def put(
+        self, queue: str, body: Data, *, headers: Headers | None = None, key: str = "", priority: int = 0, delay: float = 0,
+        virtual_host: str = "",
+    ) -> None:
+        """Puts a message into a queue once, and returns when it is durable. Concurrent calls share requests.
+
+        `key` is for ordered queues.
+        """
+        putter = self._inner._putter
+        begin = putter.put_blocking if self._thread.may_wait() else putter.put
+        if rest := begin(*new_put(queue, body, headers, key, priority, delay, virtual_host)):
+            self._thread.run(rest)
 
     @contextmanager
     def transaction(self, transactional_id: str, *, consumer: Consumer | None = None, timeout: float = 60) -> Iterator[Transaction]:

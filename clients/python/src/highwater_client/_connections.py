@@ -13,6 +13,10 @@ MESSAGE_BYTES_MAX = 64 << 20
 _WAITING_CALLS_PER_LANE = 100
 _OPTIONS = [
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
+    # To size the windows itself, gRPC would follow responses with pings. With these sizes, a page needs one round trip.
+    ("grpc.http2.bdp_probe", 0),
+    ("grpc.http2.lookahead_bytes", 8 << 20),
+    ("grpc.http2.max_frame_size", 256 << 10),
     # By default, a channel may wait two minutes before it connects again.
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 1000),
@@ -31,6 +35,7 @@ class Connections:
     def __init__(self, profile: Profile) -> None:
         self._credentials = profile.credentials
         self._channels: dict[tuple[int, str], grpc.aio.Channel] = {}
+        self._blocking: dict[str, grpc.Channel] = {}
         # By lane, from lane 1 on.
         self._waiting_calls: list[int] = []
 
@@ -43,6 +48,14 @@ class Connections:
         if self._credentials:
             return grpc.aio.secure_channel(address, self._credentials, _OPTIONS)
         return grpc.aio.insecure_channel(address, _OPTIONS)
+
+    def blocking_to(self, address: str) -> grpc.Channel:
+        """For one thread at a time, which need not be that of the event loop."""
+        if not (channel := self._blocking.get(address)):
+            secure = self._credentials
+            channel = grpc.secure_channel(address, secure, _OPTIONS) if secure else grpc.insecure_channel(address, _OPTIONS)
+            self._blocking[address] = channel
+        return channel
 
     @contextmanager
     def waiting_lane(self) -> Iterator[int]:
@@ -57,5 +70,7 @@ class Connections:
             calls[place] -= 1
 
     async def close(self) -> None:
+        while self._blocking:
+            self._blocking.popitem()[1].close()
         while self._channels:
             await self._channels.popitem()[1].close()

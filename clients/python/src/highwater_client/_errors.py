@@ -103,11 +103,11 @@ _BY_STATUS: dict[str, type[HighwaterError]] = {
 _TRANSIENT = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "CANCELLED", "UNKNOWN"}
 
 
-def from_status(failure: grpc.aio.AioRpcError) -> HighwaterError:
+def from_status(failure: grpc.RpcError) -> HighwaterError:
     """Returns `Unavailable` for every failure that a retry can mend."""
     status = failure.code().name
     code, is_retriable, info = status, status in _TRANSIENT, error_details_pb2.ErrorInfo()
-    details = (failure.trailing_metadata() or grpc.aio.Metadata()).get("grpc-status-details-bin")
+    details = next((value for name, value in failure.trailing_metadata() or () if name == "grpc-status-details-bin"), None)
     if isinstance(details, bytes) and any(detail.Unpack(info) for detail in status_pb2.Status.FromString(details).details):
         code, is_retriable = info.reason, info.metadata.get("retriable") == "true"
     kind = Unavailable if is_retriable else _BY_CODE.get(code) or _BY_STATUS.get(status, HighwaterError)

@@ -108,6 +108,31 @@ class Nodes:
         with self._connections.waiting_lane() if wait_ms else nullcontext(0) as lane:
             return await self._repeat(method, payload, lane, timeout, extra, attempt, tells_refusal, node_id)
 
+    def known_address(self, node_id: int) -> str | None:
+        """Returns where a call for a node goes, unless the event loop first has to find that out."""
+        return self._direct.known_address_of(node_id, self._current if self._is_trusted else None)
+
+    def attempt_blocking(self, request: Message, address: str) -> Any:
+        """Makes one attempt without the event loop. Pass its error to `note_failure`."""
+        if self._is_closed:
+            raise Closed("the client is closed")
+        method, payload = _method(request, is_stream=False), request.SerializeToString()
+        seconds = min(ATTEMPT_SECONDS, self.timeout / 3) + len(payload) / _BYTES_PER_SECOND_MIN
+        try:
+            response = self._start(self._connections.blocking_to(address), method, payload, seconds)
+        except grpc.RpcError as failure:
+            raise from_status(failure) from None
+        except ValueError:
+            # Another thread has closed the channel.
+            raise Closed("the client is closed") from None
+        return getattr(v1, method.output_type.name).FromString(response)
+
+    def note_failure(self, address: str, error: HighwaterError) -> bool:
+        """Moves on if the node is at fault, and returns whether it is."""
+        if is_at_fault := isinstance(error, Unavailable) and not _is_refusal(error):
+            self._move_on(address)
+        return is_at_fault
+
     def try_another(self, reason: str, due_at: float) -> None:
         """Moves on to the next node, although the current one answers."""
         self._move_on(self._current)
@@ -119,15 +144,14 @@ class Nodes:
     ) -> bytes:
         began = monotonic()
         deadline, attempt, pause, timeouts = began + timeout + extra, min(attempt, timeout / 3), _PAUSE_SECONDS_MIN, 0
-        problems: dict[str, Unavailable] = {}
+        problems: dict[str, HighwaterError] = {}
         if direct := self._direct.address_of(node_id):
             try:
                 return await self._attempt(self._channel(direct, lane), method, payload, attempt + extra)
             except HighwaterError as error:
                 # A refusal is repeated too, because the address may have passed to another cluster since its probe.
-                if isinstance(error, Unavailable) and not _is_refusal(error):
+                if self.note_failure(direct, error):
                     problems[direct] = error
-                    self._move_on(direct)
         while True:
             address, is_cut_short = self._current, deadline - monotonic() < attempt
             try:
@@ -164,11 +188,14 @@ class Nodes:
             raise Closed("the client is closed")
         return self._connections.to(address, lane)
 
-    async def _attempt(self, channel: grpc.aio.Channel, method: MethodDescriptor, payload: bytes, seconds: float) -> bytes:
+    def _start(self, channel: grpc.Channel | grpc.aio.Channel, method: MethodDescriptor, payload: bytes, seconds: float) -> Any:
         start: Any = channel.unary_unary(_path(method))
         compression = grpc.Compression.Gzip if self._compresses and len(payload) >= _COMPRESSED_BYTES_MIN else None
+        return start(payload, timeout=seconds, metadata=self.profile.metadata(), compression=compression)
+
+    async def _attempt(self, channel: grpc.aio.Channel, method: MethodDescriptor, payload: bytes, seconds: float) -> bytes:
         try:
-            response: bytes = await start(payload, timeout=seconds, metadata=self.profile.metadata(), compression=compression)
+            response: bytes = await self._start(channel, method, payload, seconds)
         except grpc.aio.AioRpcError as failure:
             raise from_status(failure) from None
         except asyncio.CancelledError:

@@ -1,14 +1,17 @@
 """Puts messages into queues, each once. Concurrent calls share a request when a few are in flight already."""
 
 import asyncio
+import threading
 from collections import deque
+from collections.abc import Coroutine
 from dataclasses import dataclass, field
 from time import monotonic
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from . import v1
 from ._errors import HighwaterError
 from ._nodes import Nodes, RefusedAtOnce
+from ._records import Data, Headers, encoded, new_headers
 from ._writer import BATCH_AGE_MAX, RECORD_BYTES, UNSPLIT_BYTES_MAX
 
 # For each queue and delay. With one, each call would wait for the one before it.
@@ -23,6 +26,13 @@ class Destination(NamedTuple):
     queue: str
     virtual_host: str
     delay_ms: int
+
+
+def new_put(
+    queue: str, body: Data, headers: Headers | None, key: str, priority: int, delay: float, virtual_host: str
+) -> tuple[Destination, v1.NewQueueMessage]:
+    message = v1.NewQueueMessage(body=encoded(body), headers=new_headers(headers), key=key, priority=priority)
+    return Destination(queue, virtual_host, int(delay * 1000)), message
 
 
 class _Waiting(NamedTuple):
@@ -47,6 +57,28 @@ class Putter:
         # From the last responses.
         self._leaders: dict[Destination, int] = {}
         self._tasks: set[asyncio.Task[None]] = set()
+        # Held by the thread in `put_blocking`. Besides the event loop, only that thread uses the tokens and the leaders.
+        self._blocking = threading.Lock()
+
+    def put_blocking(self, to: Destination, message: v1.NewQueueMessage) -> Coroutine[Any, Any, None] | None:
+        """Makes the first attempt on the caller's thread, if no other put is running. Returns what the event loop must still do.
+
+        The way through the loop wakes three more threads, which can take as long as the cluster does.
+        """
+        if self._lines or not self._blocking.acquire(blocking=False):
+            return self.put(to, message)
+        try:
+            address, deadline = self._nodes.known_address(self._leaders.get(to, 0)), monotonic() + self._nodes.timeout
+            if not address or (token := self._spare_token()) is None:
+                return self.put(to, message)
+            request = _request_for(to, [message], token)
+            try:
+                self._accept(to, self._nodes.attempt_blocking(request, address))
+            except HighwaterError as error:
+                return self._repeat(to, request, deadline, address, error)
+            return None
+        finally:
+            self._blocking.release()
 
     async def put(self, to: Destination, message: v1.NewQueueMessage) -> None:
         line, deadline = self._lines.get(to) or self._lines.setdefault(to, _Line()), monotonic() + self._nodes.timeout
@@ -91,11 +123,30 @@ class Putter:
         self._pass_turn(to, line)
 
     async def _request(self, to: Destination, messages: list[v1.NewQueueMessage], deadline: float, is_shared: bool = False) -> None:
-        start = v1.InitQueueWriterRequest(queue=to.queue, virtual_host=to.virtual_host)
-        token = self._tokens.pop() if self._tokens else (await self._nodes.call(start, timeout=deadline - monotonic())).token
-        request = v1.PutMessagesRequest(queue=to.queue, virtual_host=to.virtual_host, delay_ms=to.delay_ms, messages=messages, token=token)
-        response = await self._nodes.call(request, timeout=deadline - monotonic(), tells_refusal=is_shared, node_id=self._leaders.get(to, 0))
+        if (token := self._spare_token()) is None:
+            start = v1.InitQueueWriterRequest(queue=to.queue, virtual_host=to.virtual_host)
+            token = (await self._nodes.call(start, timeout=deadline - monotonic())).token
+        request, leader = _request_for(to, messages, token), self._leaders.get(to, 0)
+        self._accept(to, await self._nodes.call(request, timeout=deadline - monotonic(), tells_refusal=is_shared, node_id=leader))
+
+    async def _repeat(self, to: Destination, request: v1.PutMessagesRequest, deadline: float, address: str, error: HighwaterError) -> None:
+        """The request keeps its token, because the failed attempt may have stored the message."""
+        self._nodes.note_failure(address, error)
+        self._accept(to, await self._nodes.call(request, timeout=deadline - monotonic()))
+
+    def _spare_token(self) -> int | None:
+        # Another thread could take the last one between a check and `pop`.
+        try:
+            return self._tokens.pop()
+        except IndexError:
+            return None
+
+    def _accept(self, to: Destination, response: v1.PutMessagesResponse) -> None:
         self._tokens.append(response.token)
         if len(self._leaders) > _KNOWN_LEADERS_MAX:
             self._leaders.clear()
         self._leaders[to] = response.leader
+
+
+def _request_for(to: Destination, messages: list[v1.NewQueueMessage], token: int) -> v1.PutMessagesRequest:
+    return v1.PutMessagesRequest(queue=to.queue, virtual_host=to.virtual_host, delay_ms=to.delay_ms, messages=messages, token=token)

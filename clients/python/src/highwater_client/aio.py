@@ -24,8 +24,8 @@ from ._errors import AlreadyExists, HighwaterError, KeyChanged, NotFound
 from ._member import BACKLOG_PAGE_RECORDS, POLL_WAIT_MS, Member
 from ._nodes import Nodes
 from ._profile import Profile
-from ._puts import Destination, Putter
-from ._records import Data, Headers, History, Message, Page, Record, Start, Written, encoded, new_headers, new_record, start_position
+from ._puts import Putter, new_put
+from ._records import Data, Headers, History, Message, Page, Record, Start, Written, encoded, new_record, start_position
 from ._stop import Stop
 from ._transactions import TransactionalId
 from ._worker import WorkLoop
@@ -263,8 +263,7 @@ class Client(_Writes):
 
         `key` is for ordered queues.
         """
-        message = v1.NewQueueMessage(body=encoded(body), headers=new_headers(headers), key=key, priority=priority)
-        await self._putter.put(Destination(queue, virtual_host, int(delay * 1000)), message)
+        await self._putter.put(*new_put(queue, body, headers, key, priority, delay, virtual_host))
 
     def worker(
         self, queue: str, *, concurrency: int = 1, attempts: int = 5, lease: float = 60, stop_on_signals: bool = False,
