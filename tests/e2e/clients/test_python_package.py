@@ -215,6 +215,35 @@ def test_a_program_that_ends_stores_what_it_has_sent_although_a_thread_still_rea
     assert node.records(name) == [("", "last words")]
 
 
+@pytest.mark.parametrize("handler", ["raise KeyboardInterrupt", "log.close()"])
+def test_a_signal_at_any_point_of_a_put_lets_the_client_close(node, name, handler):
+    node.run("queue create", name)
+    [points] = run(node, python(), f"""
+        import faulthandler, itertools
+        faulthandler.dump_traceback_later({PATIENCE_SECONDS} - 10, exit=True)
+        # An interrupted finalizer of gRPC would print its error.
+        sys.unraisablehook = lambda _: None
+        for point in itertools.count():
+            log, calls = highwater.connect(), itertools.count()
+            log.put("{name}", "gets a token")
+            def at_call(frame, event, _):
+                # Python runs the handler of a signal when a function begins.
+                if event == "call" and next(calls) == point:
+                    {handler}
+            try:
+                sys.setprofile(at_call)
+                log.put("{name}", "is interrupted")
+            except (KeyboardInterrupt, highwater.Closed):
+                pass
+            sys.setprofile(None)
+            log.close()
+            if next(calls) <= point:
+                break
+        print(point)
+    """)
+    assert int(points) > 10
+
+
 def test_closing_from_another_thread_ends_each_loop_at_once(node):
     node.run("topic create closed --config=keyed=true")
     assert run(node, python(), """

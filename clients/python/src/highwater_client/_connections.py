@@ -1,10 +1,13 @@
 """The gRPC connections to the nodes. Calls that wait have connections of their own, so that they never hold up the others."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from types import ModuleType
+from typing import Any
 
 import grpc
 
+from ._errors import Closed
 from ._profile import Profile
 
 # The node's own limit, so that no record is too large to be read.
@@ -36,6 +39,8 @@ class Connections:
         self._credentials = profile.credentials
         self._channels: dict[tuple[int, str], grpc.aio.Channel] = {}
         self._blocking: dict[str, grpc.Channel] = {}
+        self._is_blocking = False
+        self.is_closed = False
         # By lane, from lane 1 on.
         self._waiting_calls: list[int] = []
 
@@ -45,17 +50,30 @@ class Connections:
         return self._channels[lane, address]
 
     def dial(self, address: str) -> grpc.aio.Channel:
-        if self._credentials:
-            return grpc.aio.secure_channel(address, self._credentials, _OPTIONS)
-        return grpc.aio.insecure_channel(address, _OPTIONS)
+        return self._dial(grpc.aio, address)
 
-    def blocking_to(self, address: str) -> grpc.Channel:
-        """For one thread at a time, which need not be that of the event loop."""
-        if not (channel := self._blocking.get(address)):
-            secure = self._credentials
-            channel = grpc.secure_channel(address, secure, _OPTIONS) if secure else grpc.insecure_channel(address, _OPTIONS)
-            self._blocking[address] = channel
-        return channel
+    def call_blocking(self, address: str, call: Callable[[grpc.Channel], bytes]) -> bytes:
+        """For one thread at a time, which need not be that of the event loop.
+
+        A signal can arrive while this thread has gRPC's lock for the channel. Its handler may wait for `close`, and after
+        KeyboardInterrupt, the thread keeps that lock. So only this thread closes a channel that it is using.
+        """
+        self._is_blocking = True
+        try:
+            if self.is_closed:
+                raise Closed("the client is closed")
+            if address not in self._blocking:
+                self._blocking[address] = self._dial(grpc, address)
+            return call(self._blocking[address])
+        except grpc.RpcError:
+            raise
+        except BaseException:
+            self._close_blocking()
+            raise
+        finally:
+            self._is_blocking = False
+            if self.is_closed:
+                self._close_blocking()
 
     @contextmanager
     def waiting_lane(self) -> Iterator[int]:
@@ -70,7 +88,18 @@ class Connections:
             calls[place] -= 1
 
     async def close(self) -> None:
-        while self._blocking:
-            self._blocking.popitem()[1].close()
+        self.is_closed = True
+        if not self._is_blocking:
+            self._close_blocking()
         while self._channels:
             await self._channels.popitem()[1].close()
+
+    def _close_blocking(self) -> None:
+        channels, self._blocking = self._blocking, {}
+        for channel in channels.values():
+            channel.close()
+
+    def _dial(self, api: ModuleType, address: str) -> Any:
+        if self._credentials:
+            return api.secure_channel(address, self._credentials, _OPTIONS)
+        return api.insecure_channel(address, _OPTIONS)

@@ -69,7 +69,6 @@ class Nodes:
         self._is_trusted = True
         self._discovery: asyncio.Task[None] | None = None
         self._warned_at = -math.inf
-        self._is_closed = False
 
     async def open(self, timeout: float, discovers: bool) -> None:
         self._processes[self] = os.getpid()
@@ -79,7 +78,6 @@ class Nodes:
             self._discovery = asyncio.create_task(self._discover())
 
     async def close(self) -> None:
-        self._is_closed = True
         if self._discovery:
             self._discovery.cancel()
         self._direct.close()
@@ -114,17 +112,12 @@ class Nodes:
 
     def attempt_blocking(self, request: Message, address: str) -> Any:
         """Makes one attempt without the event loop. Pass its error to `note_failure`."""
-        if self._is_closed:
-            raise Closed("the client is closed")
         method, payload = _method(request, is_stream=False), request.SerializeToString()
         seconds = min(ATTEMPT_SECONDS, self.timeout / 3) + len(payload) / _BYTES_PER_SECOND_MIN
         try:
-            response = self._start(self._connections.blocking_to(address), method, payload, seconds)
+            response = self._connections.call_blocking(address, lambda channel: self._start(channel, method, payload, seconds))
         except grpc.RpcError as failure:
             raise from_status(failure) from None
-        except ValueError:
-            # Another thread has closed the channel.
-            raise Closed("the client is closed") from None
         return getattr(v1, method.output_type.name).FromString(response)
 
     def note_failure(self, address: str, error: HighwaterError) -> bool:
@@ -184,7 +177,7 @@ class Nodes:
         return start(metadata=self.profile.metadata())
 
     def _channel(self, address: str, lane: int = 0) -> grpc.aio.Channel:
-        if self._is_closed:
+        if self._connections.is_closed:
             raise Closed("the client is closed")
         return self._connections.to(address, lane)
 
@@ -200,7 +193,7 @@ class Nodes:
             raise from_status(failure) from None
         except asyncio.CancelledError:
             # Closing a channel cancels its calls, which the caller must not take for its own cancellation.
-            if self._is_closed and (task := asyncio.current_task()) and not task.cancelling():
+            if self._connections.is_closed and (task := asyncio.current_task()) and not task.cancelling():
                 raise Closed("the client is closed") from None
             raise
         return response
