@@ -46,7 +46,7 @@ jobs:
           - { architecture: amd64, runner: ubuntu-24.04, target: x86_64-unknown-linux-musl }
           - { architecture: arm64, runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-musl }
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 150
+    timeout-minutes: 240
     permissions:
       contents: read
     steps:
@@ -66,7 +66,13 @@ jobs:
           sudo apt-get install --yes buildah musl-tools
           rustup toolchain install
           rustup target add "$TARGET"
-      - run: deploy/package
+          rustup component add llvm-tools
+      - name: Build and package
+        env:
+          TARGET: ${{ matrix.target }}
+        run: |
+          deploy/build-trained "$TARGET"
+          deploy/package "target/$TARGET/dist/highwater"
       - run: sudo deploy/release image
       - run: sudo deploy/release smoke-test
       - run: sudo deploy/release docker-test
