@@ -50,7 +50,8 @@ class Connections:
         return self._channels[lane, address]
 
     def dial(self, address: str) -> grpc.aio.Channel:
-        return self._dial(grpc.aio, address)
+        channel: grpc.aio.Channel = self._dial(grpc.aio, address)
+        return channel
 
     def call_blocking(self, address: str, call: Callable[[grpc.Channel], bytes]) -> bytes:
         """For one thread at a time, which need not be that of the event loop.

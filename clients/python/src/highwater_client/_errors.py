@@ -1,5 +1,7 @@
 """One exception for each cause that a program acts on, and the decision whether a failed call is repeated."""
 
+from typing import Any
+
 import grpc
 from google.rpc import error_details_pb2, status_pb2
 
@@ -107,7 +109,9 @@ def from_status(failure: grpc.RpcError) -> HighwaterError:
     """Returns `Unavailable` for every failure that a retry can mend."""
     status = failure.code().name
     code, is_retriable, info = status, status in _TRANSIENT, error_details_pb2.ErrorInfo()
-    details = next((value for name, value in failure.trailing_metadata() or () if name == "grpc-status-details-bin"), None)
+    # Both kinds of channels yield pairs, whatever their types say.
+    trailers: Any = failure.trailing_metadata() or ()
+    details = next((value for name, value in trailers if name == "grpc-status-details-bin"), None)
     if isinstance(details, bytes) and any(detail.Unpack(info) for detail in status_pb2.Status.FromString(details).details):
         code, is_retriable = info.reason, info.metadata.get("retriable") == "true"
     kind = Unavailable if is_retriable else _BY_CODE.get(code) or _BY_STATUS.get(status, HighwaterError)
