@@ -112,7 +112,8 @@ def test_a_process_whose_successor_has_started_is_told_to_stop(cluster, client, 
 
 def test_the_nodes_read_a_backlog_of_full_batches_only_once(node, drive):
     def counted(what):
-        return int(re.findall(rf'^highwater_topic_{what}_bytes_total{{topic="full-batches"}} (\d+)$', page(node.ports["http"][0], "metrics"), re.MULTILINE)[0])
+        series = rf'^highwater_topic_{what}_bytes_total{{topic="full-batches"}} (\d+)$'
+        return int(re.findall(series, page(node.ports["http"][0], "metrics"), re.MULTILINE)[0])
 
     node.create_topic("full-batches", 3)
     sender = drive(node, "python", "send", "full-batches")

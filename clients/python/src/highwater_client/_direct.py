@@ -42,8 +42,9 @@ class DirectNodes:
 
     def known_address_of(self, node_id: int, otherwise: str | None) -> str | None:
         """Can be called from any thread, and so starts no probe. Returns `otherwise` for a node that is not listed."""
-        node = self._nodes.get(node_id)
-        return otherwise if not node else node.address if node.is_reachable else None
+        if not (node := self._nodes.get(node_id)):
+            return otherwise
+        return node.address if node.is_reachable else None
 
     def in_rack(self, rack: str) -> list[str]:
         return [node.address for node in self._nodes.values() if rack and node.rack == rack and self._reaches(node)]
