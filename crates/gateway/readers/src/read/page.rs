@@ -14,7 +14,7 @@ use highwater_gateway::convert::broker_error::detail;
 use highwater_gateway::convert::encoded_records;
 use highwater_gateway::convert::record_format::detach;
 
-/// What gRPC's clients accept by default. Under a higher limit, a page ends with the record that reaches this size.
+/// What gRPC's clients accept by default. Under a higher limit, a page takes no record once it has this size.
 pub(super) const PAGE_BYTES: usize = limits::GRPC_CLIENT_MESSAGE_BYTES;
 /// The tag and the length in front of a record or an error.
 const FIELD_BYTES: usize = 5;
